@@ -3,9 +3,9 @@
 //! Every cell of `docs/replace-start-table.md`: what is there decides where it starts.
 
 use lab::{Node, PATIENCE};
+use replacement::start::{ENTRIES, PROCESSES, start};
+use replacement::world::{EntryState, ProcessState};
 use serde_json::Value;
-use shared::replace::start::{ENTRIES, PROCESSES, start};
-use shared::replace::world::{EntryState, ProcessState};
 
 use crate::stand::Stand;
 

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use lab::fault::Fault;
 use lab::{LabSpec, PATIENCE, until};
-use shared::replace::refusals::ALL;
+use replacement::refusals::ALL;
 
 use crate::stand::Stand;
 
@@ -585,9 +585,12 @@ const NOT_HERE: &[(&str, &str)] = &[
     ),
 ];
 
-/// All that stands in a folder of `shared/src/replace/node`.
+/// All that stands in a folder of `shared/replacement/src/node`.
 fn source_of(folder: &str) -> String {
-    let nodes = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/src/replace/node");
+    let nodes = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../shared/replacement/src/node"
+    );
     let files = fs::read_dir(format!("{nodes}/{folder}")).unwrap();
     files
         .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())

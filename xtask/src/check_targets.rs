@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 use crate::dist::{is_installed, package, platform};
 

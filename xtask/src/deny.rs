@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use base::error::ShownError;
 use clap::Args;
+use cli::output::Printer;
 use lab::setup;
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// `cargo xtask deny`
 #[derive(Args, Debug)]

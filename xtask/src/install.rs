@@ -7,12 +7,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use base::error::ShownError;
 use clap::Args;
+use cli::completion::{Shell, link_helper, script};
+use cli::invocation::PLUGINS;
+use cli::output::Printer;
 use docker_inspect_run::NAMES as INSPECT_RUN;
-use shared::completion::{Shell, link_helper, script};
-use shared::error::ShownError;
-use shared::invocation::PLUGINS;
-use shared::output::Printer;
 
 /// Prefixes below which docker looks for plugins by itself
 /// (docker/cli, cli-plugins/manager/manager_unix.go), and zsh for completion.

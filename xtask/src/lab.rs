@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use base::error::ShownError;
 use clap::{Args, Subcommand};
+use cli::output::Printer;
 use lab::fault::Fault;
 use lab::setup::EtcdRelease;
 use lab::{Engine, LabError, LabSpec};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// `cargo xtask lab …`
 #[derive(Debug, Subcommand)]

@@ -23,9 +23,9 @@ mod workflows;
 
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::{Parser, Subcommand};
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
+use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, Node};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// How much of a log a fixture keeps.
 const LINES: usize = 60;

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::Args;
+use cli::output::Printer;
 use lab::setup::{self, EtcdBinaries, EtcdRelease, KubernetesBinary};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// `cargo xtask setup`
 #[derive(Debug, Args)]

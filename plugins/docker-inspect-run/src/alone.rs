@@ -5,8 +5,8 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use shared::error::ShownError;
-use shared::system::machine_name;
+use base::error::ShownError;
+use cli::system::machine_name;
 
 /// Held as long as this run works on a container. The system lets go of it when the process ends,
 /// however it ends.

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use base::error::ShownError;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use shared::completion::CompletionCommand;
-use shared::docker::EngineOptions;
-use shared::error::ShownError;
-use shared::inspect::{Changes, parse_name, parse_pair};
-use shared::output::PrinterArgs;
+use cli::completion::CompletionCommand;
+use cli::output::PrinterArgs;
+use containers::docker::EngineOptions;
+use containers::inspect::{Changes, parse_name, parse_pair};
 
 const EXAMPLES: &str = "\
 Examples:

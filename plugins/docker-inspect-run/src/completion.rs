@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
-use shared::completion::{attach, within};
-use shared::docker::{Engine, Environment, ListFilter, context_names};
+use cli::completion::{attach, within};
+use containers::docker::{Engine, Environment, ListFilter, context_names};
 
 use crate::args::{Cli, EngineArgs};
 use crate::gather;
@@ -13,7 +13,7 @@ use crate::name_cache::{NameCache, Named};
 
 /// The answer to a TAB, in the protocol of docker's and kubectl's completion.
 pub fn complete(words: &[OsString]) -> String {
-    shared::completion::answer(command(words), words)
+    cli::completion::answer(command(words), words)
 }
 
 /// The command tree with what its values can be.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
+use cli::output::Printer;
+use containers::inspect::{Difference, Source, diff, mask_field, mask_text, run_spec};
 use serde_json::Value;
-use shared::error::ShownError;
-use shared::inspect::{Difference, Source, diff, mask_field, mask_text, run_spec};
-use shared::output::Printer;
 
 use crate::args::Cli;
 use crate::print::{prepare, shown};

@@ -2,12 +2,12 @@
 
 //! What an earlier `--recreate` left when it broke off.
 
-use shared::docker::recreate::{
+use base::error::ShownError;
+use cli::output::Printer;
+use containers::docker::recreate::{
     Ending, Leftover, Stop, ending, kept_name, leftovers, next_name, recover,
 };
-use shared::docker::{Engine, EngineError};
-use shared::error::ShownError;
-use shared::output::Printer;
+use containers::docker::{Engine, EngineError};
 
 use crate::args::Cli;
 use crate::{alone, ask};

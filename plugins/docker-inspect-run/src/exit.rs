@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use shared::error::Kind;
+use base::error::Kind;
 
 /// The documented exit codes (`docs/inspect-run.md`).
 ///

@@ -3,10 +3,10 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use base::error::ShownError;
+use containers::docker::{Engine, Environment, resolve};
+use containers::inspect::{EngineFacts, Source, parse_containers, parse_images};
 use serde_json::Value;
-use shared::docker::{Engine, Environment, resolve};
-use shared::error::ShownError;
-use shared::inspect::{EngineFacts, Source, parse_containers, parse_images};
 
 use crate::args::{Cli, EngineArgs, Input};
 

@@ -4,9 +4,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::system::link_program;
+use base::error::ShownError;
+use cli::output::Printer;
+use cli::system::link_program;
 
 use crate::names::{KUBECTL_FILE, NAMES};
 use crate::plugin_call::{METADATA, PLUGIN_NAME, is_own_metadata};

@@ -5,6 +5,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    shared::error::report_panics();
+    cli::report_panics();
     docker_inspect_run::run(std::env::args_os().collect())
 }

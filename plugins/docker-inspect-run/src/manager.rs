@@ -2,9 +2,9 @@
 
 //! Containers that somebody else makes and would make again, or start.
 
+use base::error::ShownError;
+use cli::output::Printer;
 use serde_json::Value;
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// Refuses a container that an orchestrator would take for lost or replace; says of one that a
 /// file describes that the file stays as it is. One of docker compose is refused unless the old one

@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use shared::system::{make_private_folder, private_file};
+use cli::system::{make_private_folder, private_file};
 
 /// Name and image of a container.
 pub type Named = (String, String);

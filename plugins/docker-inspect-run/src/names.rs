@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use shared::invocation::Names;
+use cli::invocation::Names;
 
 use crate::plugin_call::PLUGIN_NAME;
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::docker::{Engine, EngineError};
-use shared::error::ShownError;
-use shared::inspect::{Changes, Difference, diff, with_image};
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
+use containers::docker::{Engine, EngineError};
+use containers::inspect::{Changes, Difference, diff, with_image};
 
 use crate::print::Prepared;
 

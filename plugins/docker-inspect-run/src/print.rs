@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use serde_json::Value;
-use shared::error::ShownError;
-use shared::inspect::{
+use base::error::ShownError;
+use cli::output::Printer;
+use containers::inspect::{
     Changed, Changes, Loss, Request, RunSpec, ShellStyle, Source, Verb, argv, change_request,
     change_source, compose, mask_entry, mask_field, mask_text, redact, run_spec, shell,
 };
-use shared::output::Printer;
+use serde_json::Value;
 
 use crate::args::{Cli, Format};
 use crate::visible::{json, visible};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use base::error::ShownError;
+use cli::output::{Printer, Steps};
+use containers::docker::recreate::{Plan, dependents, leftovers, parse_in_flight, recreate as act};
+use containers::docker::{Engine, EngineError};
+use containers::inspect::{Changes, InspectError, Source, change_source};
 use serde_json::Value;
-use shared::docker::recreate::{Plan, dependents, leftovers, parse_in_flight, recreate as act};
-use shared::docker::{Engine, EngineError};
-use shared::error::ShownError;
-use shared::inspect::{Changes, InspectError, Source, change_source};
-use shared::output::{Printer, Steps};
 
 use crate::args::Cli;
 use crate::chosen_ports::chosen_ports;

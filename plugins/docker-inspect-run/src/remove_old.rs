@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
+use cli::output::{Printer, Steps};
+use containers::docker::recreate::{parse_kept, ran_since};
+use containers::docker::{Engine, EngineError, ListFilter};
 use serde_json::Value;
-use shared::docker::recreate::{parse_kept, ran_since};
-use shared::docker::{Engine, EngineError, ListFilter};
-use shared::error::ShownError;
-use shared::output::{Printer, Steps};
 
 use crate::args::{Cli, Format};
 use crate::{ask, gather, signals};

@@ -3,10 +3,10 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::{CommandFactory as _, FromArgMatches as _};
-use shared::error::ShownError;
-use shared::invocation::examples_as;
-use shared::output::Printer;
+use cli::invocation::examples_as;
+use cli::output::Printer;
 
 use crate::args::{Cli, Command};
 use crate::names::{KUBECTL_FILE, NAMES, called_as};
@@ -20,7 +20,7 @@ pub fn command() -> clap::Command {
 
 /// The program.
 pub fn run(argv: Vec<OsString>) -> ExitCode {
-    shared::net::install_crypto();
+    net::install_crypto();
     let name = called_as(argv.first().map(OsString::as_os_str));
     if let Some(words) = helper_call(&argv) {
         return answer(&words);
@@ -92,8 +92,8 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 /// The words of a call by the name under which kubectl asks for completion.
 fn helper_call(argv: &[OsString]) -> Option<Vec<OsString>> {
     let by_name = argv.get(..1)?;
-    shared::completion::asked(by_name)?;
-    shared::completion::asked(argv)
+    cli::completion::asked(by_name)?;
+    cli::completion::asked(argv)
 }
 
 fn answer(words: &[OsString]) -> ExitCode {

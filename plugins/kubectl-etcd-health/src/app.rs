@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use shared::invocation::{Names, PLUGINS, examples_in_own_words};
-use shared::output::{Printer, PrinterArgs};
+use cli::invocation::{Names, PLUGINS, examples_in_own_words};
+use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
 use crate::{completion, exit};
@@ -61,8 +61,8 @@ pub fn command() -> Command {
 /// Runs the program; returns its exit code.
 pub fn run() -> u8 {
     let argv: Vec<OsString> = std::env::args_os().collect();
-    if let Some(words) = shared::completion::asked(&argv) {
-        let text = shared::completion::answer(completion::command(App::command(), &words), &words);
+    if let Some(words) = cli::completion::asked(&argv) {
+        let text = cli::completion::answer(completion::command(App::command(), &words), &words);
         Printer::new(true, true).exact(&text);
         return exit::HEALTHY;
     }

@@ -4,7 +4,8 @@ use std::ffi::OsString;
 
 use clap::Command;
 use clap_complete::ArgValueCandidates;
-use shared::completion::{attach, ids, of_access};
+use cli::completion::attach;
+use cluster::completion::{ids, of_access};
 
 /// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {

@@ -2,8 +2,8 @@
 
 //! The exit codes, as the README lists them.
 
-use shared::error::Kind;
-use shared::model::Verdict;
+use base::error::Kind;
+use diagnosis::model::Verdict;
 
 /// Every member is healthy (`logs`, `db`: sound).
 pub const HEALTHY: u8 = 0;

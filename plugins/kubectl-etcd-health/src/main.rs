@@ -5,6 +5,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    shared::error::report_panics();
+    cli::report_panics();
     ExitCode::from(kubectl_etcd_health::run())
 }

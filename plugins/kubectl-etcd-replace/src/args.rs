@@ -5,15 +5,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::error::ShownError;
 use clap::Args;
-use shared::access::{self, parse_duration};
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::replace::journal::runs_folder;
-use shared::replace::node::quote;
-use shared::replace::options::Options;
-use shared::replace::session::{Opened, Session};
-use shared::replace::steps::default_snapshot_folder;
+use cli::output::Printer;
+use cluster::access::{self, parse_duration};
+use replacement::journal::runs_folder;
+use replacement::node::quote;
+use replacement::options::Options;
+use replacement::session::{Opened, Session};
+use replacement::steps::default_snapshot_folder;
 
 use crate::interrupt::unless_stopped;
 use crate::overrides::Overrides;

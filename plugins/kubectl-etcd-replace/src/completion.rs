@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::Command;
 use clap_complete::ArgValueCandidates;
-use shared::completion::{attach, members, of_access, value_of};
+use cli::completion::{attach, value_of};
+use cluster::completion::{members, of_access};
 
 /// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {

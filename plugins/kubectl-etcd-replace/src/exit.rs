@@ -2,7 +2,7 @@
 
 //! The exit codes, as `docs/replace.md` lists them.
 
-use shared::error::Kind;
+use base::error::Kind;
 
 /// Replaced and verified; for the commands that only show or tidy: done.
 pub const DONE: u8 = 0;

@@ -6,13 +6,13 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::time::Instant;
 
-use shared::error::ShownError;
-use shared::output::{Printer, Style};
-use shared::replace::journal::{load_all, runs_folder};
-use shared::replace::run::{Context, Ended, StopFlag, execute};
-use shared::replace::session::Session;
-use shared::replace::steps::{StepFailure, StepId};
-use shared::system::stopped;
+use base::error::ShownError;
+use cli::output::{Printer, Style};
+use cli::system::stopped;
+use replacement::journal::{load_all, runs_folder};
+use replacement::run::{Context, Ended, StopFlag, execute};
+use replacement::session::Session;
+use replacement::steps::{StepFailure, StepId};
 
 use crate::interrupt::typed;
 use crate::{exit, show};

@@ -5,11 +5,11 @@
 use std::io::{self, BufRead as _};
 use std::time::Duration;
 
-use shared::error::{Kind, ShownError};
-use shared::kubernetes::helper_pod::remove_all;
-use shared::output::Printer;
-use shared::replace::node::remove_helper_containers;
-use shared::system::stopped;
+use base::error::{Kind, ShownError};
+use cli::output::Printer;
+use cli::system::stopped;
+use cluster::kubernetes::helper_pod::remove_all;
+use replacement::node::remove_helper_containers;
 
 /// After this long a person wonders what is waited for.
 const SOON: Duration = Duration::from_secs(2);

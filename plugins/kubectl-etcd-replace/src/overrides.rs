@@ -67,7 +67,7 @@ impl Overrides {
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory as _, Parser};
-    use shared::replace::refusals;
+    use replacement::refusals;
 
     use super::*;
 

@@ -4,10 +4,10 @@
 
 use std::fmt::Write as _;
 
-use shared::output::human_time;
-use shared::replace::journal::Run;
-use shared::replace::plan::Plan;
-use shared::replace::rehearse::Report;
+use base::human::human_time;
+use replacement::journal::Run;
+use replacement::plan::Plan;
+use replacement::rehearse::Report;
 
 use crate::show::survived;
 

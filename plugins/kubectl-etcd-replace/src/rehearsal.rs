@@ -6,20 +6,20 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use shared::access::args::DockerHostArg;
-use shared::docker::Engine;
-use shared::error::ShownError;
-use shared::invocation::in_own_words;
-use shared::output::Printer;
-use shared::replace::plan::plan;
-use shared::replace::rehearse::{
+use base::error::ShownError;
+use cli::invocation::in_own_words;
+use cli::output::Printer;
+use cli::system::stopped;
+use cluster::access::args::DockerHostArg;
+use containers::docker::Engine;
+use replacement::plan::plan;
+use replacement::rehearse::{
     Folder, Likeness, Rehearsal, Report, Wishes, leftovers, new_id, remove as remove_all,
     remove_by_hand, stay_down,
 };
-use shared::replace::run::{Context, Ended, StopFlag, execute};
-use shared::replace::session::Opened;
-use shared::replace::steps::StepFailure;
-use shared::system::stopped;
+use replacement::run::{Context, Ended, StopFlag, execute};
+use replacement::session::Opened;
+use replacement::steps::StepFailure;
 
 use crate::exit;
 use crate::show::{self, Format};

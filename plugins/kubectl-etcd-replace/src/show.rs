@@ -2,14 +2,15 @@
 
 //! What a person sees.
 
+use base::error::ShownError;
+use base::human::human_time;
 use clap::ValueEnum;
+use cli::output::{Printer, Style};
+use replacement::journal::Run;
+use replacement::plan::Plan;
+use replacement::refusals::Refusal;
+use replacement::rehearse::Report;
 use serde::Serialize;
-use shared::error::ShownError;
-use shared::output::{Printer, Style, human_time};
-use shared::replace::journal::Run;
-use shared::replace::plan::Plan;
-use shared::replace::refusals::Refusal;
-use shared::replace::rehearse::Report;
 
 use crate::plain;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use shared::error::{Explain, Kind};
+use base::error::{Explain, Kind};
 
 /// Why the lab could not do what was asked.
 #[derive(Debug, thiserror::Error)]

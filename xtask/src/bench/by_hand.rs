@@ -6,9 +6,9 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
 use lab::{Lab, Node};
 use serde_json::Value;
-use shared::error::ShownError;
 
 use super::replace::TARGET;
 

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
+use cli::output::Printer;
+use db_report::{CheckOptions, InspectOptions, inspect};
 use lab::setup::EtcdBinaries;
-use shared::db::{CheckOptions, InspectOptions, inspect};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 use super::filler::fill;
 

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
+use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 use super::startup;
 use super::times::{Times, row, seconds};

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
 use clap::Args;
+use cli::output::Printer;
 use lab::Run;
 use lab::setup::{cache_root, debian_packages, say};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 /// Measures.
 #[derive(Debug, Args)]

@@ -11,9 +11,9 @@ mod replace;
 mod startup;
 mod times;
 
+use base::error::ShownError;
 use clap::Subcommand;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 /// What can be measured.
 #[derive(Debug, Subcommand)]

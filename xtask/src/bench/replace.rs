@@ -4,10 +4,10 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
+use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, Node};
-use shared::error::ShownError;
-use shared::output::Printer;
 
 use super::health::{Programs, load_average, met};
 use super::{by_hand, filler};

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use shared::error::ShownError;
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
 
 use super::health::{Programs, met, timed};
 use super::times::{Times, milliseconds, row};

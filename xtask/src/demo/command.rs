@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::Args;
+use cli::output::{Printer, Style};
 use lab::fault::Fault;
 use lab::setup::{self, EtcdBinaries, KubernetesBinary};
 use lab::{Lab, LabSpec};
-use shared::error::ShownError;
-use shared::output::{Printer, Style};
 
 use super::picture;
 use super::session::Session;

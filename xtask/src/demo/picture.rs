@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use shared::error::ShownError;
+use base::error::ShownError;
 
 /// How many characters fit into a line of the picture; longer ones are folded as a terminal does.
 const WIDTH: usize = 132;

@@ -4,8 +4,8 @@ use std::io::{self, Read as _};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use shared::error::ShownError;
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
 
 /// Runs commands as the reader would type them, shows them, and keeps what was on the screen.
 pub struct Session {

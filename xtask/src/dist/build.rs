@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use shared::error::ShownError;
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
 
 use super::package;
 

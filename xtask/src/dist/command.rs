@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 use super::archive::{self, Entry};
 use super::manifest::{RELEASES, archive_name};

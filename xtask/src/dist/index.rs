@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use shared::error::ShownError;
+use base::error::ShownError;
 
 /// Makes the git repository that `kubectl krew index add NAME URL` takes: krew wants the manifests
 /// in a top-level `plugins/`, which in the project's own repository holds the crates.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use shared::error::ShownError;
+use base::error::ShownError;
 
 use super::checksums::sha256;
 use super::package::{self, Package};

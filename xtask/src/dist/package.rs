@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use cli::completion::helper;
+use cli::invocation::PLUGINS;
 use docker_inspect_run::{KUBECTL_FILE, NAMES as INSPECT_RUN};
-use shared::completion::helper;
-use shared::invocation::PLUGINS;
 
 /// One program as it is released.
 #[derive(Clone, Copy, Debug)]

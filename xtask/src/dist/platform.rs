@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::error::ShownError;
+use base::error::ShownError;
 
 /// A platform that releases are built for, in krew's words and in rustc's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

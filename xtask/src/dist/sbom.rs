@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use base::error::ShownError;
 use serde_json::{Value, json};
-use shared::error::ShownError;
 
 use super::build;
 use super::package::{self, Package};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::error::ShownError;
-use shared::logs::{catalogue, catalogue_markdown};
+use base::error::ShownError;
+use etcd_logs::{catalogue, catalogue_markdown};
 
 use super::page::Page;
 

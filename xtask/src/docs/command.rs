@@ -7,9 +7,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 use super::page::Page;
 use super::pages::{FOLDERS, pages};

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Command;
 use clap_mangen::Man;
-use shared::error::ShownError;
 
 use super::page::Page;
 

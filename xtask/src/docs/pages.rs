@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::error::ShownError;
+use base::error::ShownError;
 
 use super::page::Page;
 use super::{catalogue, completions, man};

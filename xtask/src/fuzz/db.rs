@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
+use base::error::ShownError;
 use clap::ValueEnum;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 use super::build::build;
 use super::corpus::{copy, keep};

@@ -7,9 +7,9 @@ mod corpus;
 mod db;
 mod stats;
 
+use base::error::ShownError;
 use clap::Subcommand;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 /// What can be fuzzed.
 #[derive(Debug, Subcommand)]

@@ -6,8 +6,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use shared::error::ShownError;
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
 
 use super::said::Said;
 

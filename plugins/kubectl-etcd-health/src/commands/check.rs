@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
+use base::error::{Kind, ShownError};
 use clap::ValueEnum;
-use shared::access::args::{AccessArgs, ViaArg};
-use shared::access::{TopologyCache, open, parse_duration, settings, with_password};
-use shared::error::{Kind, ShownError};
-use shared::kubernetes::cluster_roles;
-use shared::kubernetes::helper_pod::remove_all;
-use shared::model::{Assessment, Verdict, Via};
-use shared::observe::{ObserveOptions, SampleCache, observe};
-use shared::output::Printer;
-use shared::postmortem::{PostmortemOptions, add_evidence};
-use shared::report::{OutputFormat, ReportOptions, render};
-use shared::rules::assess;
-use shared::system::stopped;
+use cli::output::Printer;
+use cli::system::stopped;
+use cluster::access::args::{AccessArgs, ViaArg};
+use cluster::access::{TopologyCache, open, parse_duration, settings, with_password};
+use cluster::kubernetes::cluster_roles;
+use cluster::kubernetes::helper_pod::remove_all;
+use cluster::observe::{ObserveOptions, SampleCache, observe};
+use cluster::postmortem::{PostmortemOptions, add_evidence};
+use diagnosis::model::{Assessment, Verdict, Via};
+use diagnosis::rules::assess;
+use health_report::{OutputFormat, ReportOptions, render};
 
 use super::watch;
 use crate::exit;
@@ -106,7 +106,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         access: with_password(&args.access)?,
         ..args.clone()
     };
-    shared::net::install_crypto();
+    net::install_crypto();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

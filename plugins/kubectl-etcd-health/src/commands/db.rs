@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
-use shared::db::{
+use cli::output::Printer;
+use db_report::{
     CheckOptions, HashWish, InspectOptions, exit_code, follow, inspect, inspect_bytes, render,
     render_json,
 };
-use shared::error::ShownError;
-use shared::output::Printer;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Subcommand;
-use shared::completion::CompletionCommand;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::completion::CompletionCommand;
+use cli::output::Printer;
 
 use super::{check, db, explain, logs};
 use crate::{NAMES, exit};

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::error::ShownError;
-use shared::explain::{explain, explain_list};
-use shared::output::Printer;
+use base::error::ShownError;
+use cli::output::Printer;
+use diagnosis::explain::{explain, explain_list};
 
 use crate::exit;
 

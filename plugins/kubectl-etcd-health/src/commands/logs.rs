@@ -3,10 +3,10 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 
+use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
-use shared::error::ShownError;
-use shared::logs::{catalogue, report_text};
-use shared::output::Printer;
+use cli::output::Printer;
+use etcd_logs::{catalogue, report_text};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,7 +57,7 @@ pub fn cmd_logs(args: &LogsArgs, printer: Printer) -> Result<u8, ShownError> {
     let diagnosis = catalogue.diagnose(&scan);
     match args.output {
         LogFormat::Text => printer.text(&report_text(&diagnosis, &source)),
-        LogFormat::Json => printer.data(&shared::report::pretty_json(&diagnosis)),
+        LogFormat::Json => printer.data(&health_report::pretty_json(&diagnosis)),
     }
     Ok(diagnosis.verdict.exit_code())
 }

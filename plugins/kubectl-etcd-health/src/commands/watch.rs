@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use shared::error::ShownError;
-use shared::model::Assessment;
-use shared::output::{Printer, Style};
-use shared::report::{OutputFormat, render};
-use shared::system::stopped;
+use base::error::ShownError;
+use cli::output::{Printer, Style};
+use cli::system::stopped;
+use diagnosis::model::Assessment;
+use health_report::{OutputFormat, render};
 
 use super::check::{CheckArgs, exit_code, once, report_options};
 use crate::exit;
@@ -37,7 +37,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                         _ => text,
                     }
                 }
-                Err(error) if error.kind() == shared::error::Kind::Usage => {
+                Err(error) if error.kind() == base::error::Kind::Usage => {
                     return Err(error.clone());
                 }
                 Err(error) => {

@@ -2,13 +2,13 @@
 
 use std::io::{self, IsTerminal as _};
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::replace::journal::{Run, load_all};
-use shared::replace::node::Leftover;
-use shared::replace::refusals::Refusal;
-use shared::replace::session::{Opened, Session};
+use cli::output::Printer;
+use replacement::journal::{Run, load_all};
+use replacement::node::Leftover;
+use replacement::refusals::Refusal;
+use replacement::session::{Opened, Session};
 
 use crate::args::ReplaceArgs;
 use crate::exit;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::replace::journal::{HISTORY_SCHEMA, History, load_all, runs_folder};
+use cli::output::Printer;
+use replacement::journal::{HISTORY_SCHEMA, History, load_all, runs_folder};
 
 use crate::exit;
 use crate::show::{self, Format};

@@ -12,10 +12,10 @@ mod rollback;
 mod status;
 mod unfinished;
 
+use base::error::ShownError;
 use clap::Subcommand;
-use shared::completion::CompletionCommand;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::completion::CompletionCommand;
+use cli::output::Printer;
 
 use crate::interrupt::tidy_up;
 use crate::{NAMES, exit};

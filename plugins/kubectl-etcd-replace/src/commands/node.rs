@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
+use base::human::human_time;
 use clap::Args;
-use shared::error::ShownError;
-use shared::invocation::in_own_words;
-use shared::output::{Printer, human_time};
-use shared::replace::plan::plan;
-use shared::replace::session::Opened;
+use cli::invocation::in_own_words;
+use cli::output::Printer;
+use replacement::plan::plan;
+use replacement::session::Opened;
 
 use crate::args::ReplaceArgs;
 use crate::exit;

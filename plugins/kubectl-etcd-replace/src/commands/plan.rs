@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
+use cli::output::Printer;
 
 use super::node::{self, NodeArgs};
 use crate::args::ReplaceArgs;

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::error::ShownError;
 use clap::Args;
-use shared::access::args::AccessArgs;
-use shared::access::{self, Settings, parse_duration};
-use shared::error::ShownError;
-use shared::model::Observation;
-use shared::observe::{ObserveOptions, observe};
-use shared::output::Printer;
-use shared::replace::rehearse::{ImageChoice, Likeness, Wishes, local_engine, rehearsals_folder};
+use cli::output::Printer;
+use cluster::access::args::AccessArgs;
+use cluster::access::{self, Settings, parse_duration};
+use cluster::observe::{ObserveOptions, observe};
+use diagnosis::model::Observation;
+use replacement::rehearse::{ImageChoice, Likeness, Wishes, local_engine, rehearsals_folder};
 
 use crate::rehearsal;
 use crate::show::Format;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::replace::plan::plan;
-use shared::replace::session::Opened;
+use cli::output::Printer;
+use replacement::plan::plan;
+use replacement::session::Opened;
 
 use super::unfinished;
 use crate::args::ReplaceArgs;

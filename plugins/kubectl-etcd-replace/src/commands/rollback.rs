@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use clap::Args;
-use shared::error::ShownError;
-use shared::output::Printer;
-use shared::replace::journal::Outcome;
-use shared::replace::run::{Context, Ended};
-use shared::replace::session::Opened;
-use shared::replace::steps::StepId;
-use shared::replace::take_back::roll_back;
+use cli::output::Printer;
+use replacement::journal::Outcome;
+use replacement::run::{Context, Ended};
+use replacement::session::Opened;
+use replacement::steps::StepId;
+use replacement::take_back::roll_back;
 
 use super::unfinished;
 use crate::args::ReplaceArgs;

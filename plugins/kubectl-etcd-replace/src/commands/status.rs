@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::{Kind, ShownError};
 use clap::Args;
+use cli::output::Printer;
+use cluster::access::{self, args::AccessArgs};
+use replacement::cluster::Cluster;
+use replacement::etcd_lock;
+use replacement::journal::{Run, load_all, runs_folder};
+use replacement::world::LockHolder;
 use serde::Serialize;
-use shared::access::{self, args::AccessArgs};
-use shared::error::{Kind, ShownError};
-use shared::output::Printer;
-use shared::replace::cluster::Cluster;
-use shared::replace::etcd_lock;
-use shared::replace::journal::{Run, load_all, runs_folder};
-use shared::replace::world::LockHolder;
 
 use crate::exit;
 use crate::interrupt::unless_stopped;

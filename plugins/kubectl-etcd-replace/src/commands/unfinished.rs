@@ -2,10 +2,10 @@
 
 //! Which unfinished run is meant.
 
+use base::error::ShownError;
 use clap::Parser;
-use shared::access::args::AccessArgs;
-use shared::error::ShownError;
-use shared::replace::journal::{Run, load_all, runs_folder};
+use cluster::access::args::AccessArgs;
+use replacement::journal::{Run, load_all, runs_folder};
 
 use crate::args::ReplaceArgs;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use shared::output::Printer;
+use cli::output::Printer;
 
 /// One line to the developer, on stderr.
 pub fn say(text: &str) {

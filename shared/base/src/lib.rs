@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Errors and text formatting that every crate uses, without I/O.
+
+pub mod error;
+pub mod human;

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use clap::{Arg, Command, ValueHint};
+use clap_complete::{ArgValueCandidates, ArgValueCompleter};
+
+/// Gives every argument of the tree, subcommands included, the candidates that `find` has for its
+/// id. File names are left to the shell, which knows `~`, hidden files and its own quoting.
+pub fn attach(tree: Command, find: &dyn Fn(&str) -> Option<ArgValueCandidates>) -> Command {
+    tree.mut_args(|arg| match find(arg.get_id().as_str()) {
+        Some(candidates) => arg.add(candidates),
+        None if takes_a_path(&arg) => arg.add(ArgValueCompleter::new(super::answer::shell_files)),
+        None => arg,
+    })
+    .mut_subcommands(|subcommand| attach(subcommand, find))
+}
+
+fn takes_a_path(arg: &Arg) -> bool {
+    matches!(
+        arg.get_value_hint(),
+        ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath
+    )
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+
+use crate::system::link_program;
+
+/// Puts the helper that kubectl asks for completion beside the plugin found on PATH, and says
+/// where. `program` is what people call the same program by without kubectl.
+///
+/// # Errors
+/// When the plugin is not on PATH, and those of [`link_helper`].
+pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError> {
+    let found = which::which(plugin).map_err(|error| {
+        ShownError::usage(format!("{plugin:?} is not on your PATH"))
+            .caused_by(error)
+            .hinted("put its folder on PATH first, where kubectl looks for it, too")
+            .hinted(format!(
+                "TAB behind `{program}` itself needs no helper: `{program} completion bash` (or \
+                 zsh, fish, powershell) prints what the shell has to read"
+            ))
+    })?;
+    link_helper(&found)
+}
+
+/// Puts the helper beside the file of a plugin. It is a link to the plugin's own name, so that it
+/// stays right when krew moves on.
+///
+/// # Errors
+/// When something else has the helper's name, or the folder cannot be written.
+pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
+    let name = plugin.file_name().unwrap_or_default();
+    let text = name.to_string_lossy();
+    let own = text.strip_prefix("kubectl-").unwrap_or(&text);
+    let helper = plugin.with_file_name(format!("kubectl_complete-{own}"));
+    if !may_go(&helper, name) {
+        return Err(ShownError::usage(format!(
+            "{:?} exists and is something else",
+            helper.display()
+        ))
+        .hinted("look what it is, and move it away"));
+    }
+    link_program(Path::new(name), &helper).map_err(|error| {
+        ShownError::failed(format!("{:?} cannot be written", helper.display()))
+            .caused_by(error)
+            .hinted(format!(
+                "run it as the owner of that folder, or link {:?} under the name {:?} into another \
+                 folder of your PATH",
+                plugin.display(),
+                helper.file_name().unwrap_or_default().display()
+            ))
+    })?;
+    Ok(helper)
+}
+
+/// Whether what has the helper's name is nobody else's: a link to the plugin, one that leads
+/// nowhere, the script of a release's archive, or on Windows an earlier copy.
+fn may_go(helper: &Path, plugin: &OsStr) -> bool {
+    let Ok(there) = fs::symlink_metadata(helper) else {
+        return true;
+    };
+    if there.is_symlink() {
+        let leads_to = fs::read_link(helper).unwrap_or_default();
+        return leads_to.file_name() == Some(plugin) || !helper.exists();
+    }
+    let script = include_str!("scripts/helper");
+    let begin = script.split("PLUGIN").next().unwrap_or(script);
+    there.is_file()
+        && (cfg!(windows) || fs::read_to_string(helper).is_ok_and(|text| text.starts_with(begin)))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    const HELPER: &str = "kubectl_complete-x_y";
+
+    #[test]
+    fn only_what_is_nobody_elses_makes_room_for_the_helper() {
+        type Prepare = fn(&Path);
+        let cases: [(&str, Prepare, bool); 6] = [
+            ("nothing", |_| {}, true),
+            (
+                "a link to the plugin",
+                |path| symlink("/old/kubectl-x_y", path).unwrap(),
+                true,
+            ),
+            (
+                "a link to nowhere",
+                |path| symlink("/no/such/file", path).unwrap(),
+                true,
+            ),
+            (
+                "an archive's script",
+                |path| fs::write(path, super::super::helper("kubectl-x_y")).unwrap(),
+                true,
+            ),
+            (
+                "a link to another program",
+                |path| symlink("/bin/sh", path).unwrap(),
+                false,
+            ),
+            (
+                "a script of the user's",
+                |path| fs::write(path, "#!/bin/sh\n").unwrap(),
+                false,
+            ),
+        ];
+        for (what, prepare, goes) in cases {
+            let folder = tempfile::tempdir().unwrap();
+            let plugin = folder.path().join("kubectl-x_y");
+            let helper = folder.path().join(HELPER);
+            prepare(&helper);
+            let linked = link_helper(&plugin);
+            assert_eq!(linked.is_ok(), goes, "{what}: {linked:?}");
+            let leads_to = fs::read_link(&helper).unwrap_or_default();
+            assert_eq!(leads_to == Path::new("kubectl-x_y"), goes, "{what}");
+        }
+    }
+}

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Completion: one answer for every shell, by cobra's protocol, which kubectl speaks, too.
+
+mod answer;
+mod attach;
+mod command;
+mod install;
+mod request;
+mod script;
+mod within;
+
+pub use answer::answer;
+pub use attach::attach;
+pub use command::CompletionCommand;
+pub use install::{install_helper, link_helper};
+pub use request::{asked, value_of};
+pub use script::{Shell, helper, script};
+pub use within::{PATIENCE, within};

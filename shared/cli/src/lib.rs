@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What every binary needs: terminal output, shell completion and operating system differences.
+
+#[cfg(target_env = "musl")]
+mod allocator;
+pub mod completion;
+pub mod invocation;
+pub mod output;
+mod panics;
+pub mod system;
+
+pub use panics::report_panics;

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What differs between the systems that the plugins run on, each in one place.
+
+mod link;
+mod lock;
+mod person;
+mod private;
+mod room;
+mod stopped;
+
+pub use link::link_program;
+pub use lock::Lock;
+pub use person::{machine_name, user_name};
+pub use private::{make_private_folder, private_file, private_program, sync_folder};
+pub use room::free_bytes;
+pub use stopped::stopped;

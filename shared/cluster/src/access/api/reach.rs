@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+use net::{TlsError, TlsMaterial, client_config};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::etcd::{Dialer, Endpoint};
+
+/// A machine of the same network answers in milliseconds; one behind a firewall never does.
+const PATIENCE: Duration = Duration::from_millis(900);
+
+/// Whether one of the endpoints can be reached from here without the API server's help.
+///
+/// Private addresses are the same in many places: what is there from here may be somebody's printer,
+/// which refuses the connection, or another cluster. So a member has to accept it, and to show a
+/// certificate that `tls` trusts. One of them does: else the API server would not have answered.
+///
+/// # Errors
+/// The certificates cannot be used.
+pub async fn straight(
+    endpoints: &[Endpoint],
+    tls: &TlsMaterial,
+    dial_timeout: Duration,
+) -> Result<bool, TlsError> {
+    if endpoints.is_empty() {
+        return Ok(false);
+    }
+    let dialer = &Dialer::new(Arc::new(client_config(tls)?), dial_timeout);
+    let attempts = endpoints.iter().map(|endpoint| {
+        Box::pin(async move {
+            let plain = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
+            let is_there = matches!(timeout(PATIENCE, plain).await, Ok(Ok(_)));
+            if is_there && dialer.stream(endpoint, true).await.is_ok() {
+                Ok(())
+            } else {
+                Err(())
+            }
+        })
+    });
+    Ok(select_ok(attempts).await.is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_refuses_or_is_not_trusted_is_no_member() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = |port: u16, tls: bool| Endpoint {
+            tls,
+            host: "127.0.0.1".to_owned(),
+            port,
+        };
+        let open = listener.local_addr().unwrap().port();
+        let refusing = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let closed = refusing.local_addr().unwrap().port();
+        drop(refusing);
+        let tls = TlsMaterial {
+            insecure: true,
+            ..TlsMaterial::default()
+        };
+        let reaches = async |endpoints: &[Endpoint]| {
+            let limit = Duration::from_millis(200);
+            straight(endpoints, &tls, limit).await.unwrap()
+        };
+        assert!(reaches(&[at(closed, false), at(open, false)]).await);
+        assert!(!reaches(&[at(closed, false)]).await);
+        // It takes the connection, and is no TLS server.
+        assert!(!reaches(&[at(open, true)]).await);
+    }
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::model::KubernetesObservation;
+use futures_util::future::BoxFuture;
+
+use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
+use crate::kubernetes::helper_pod::HelperStreams;
+use crate::kubernetes::pods::port_forward;
+use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
+
+/// What the API server and a busy kubelet take to open a session.
+const OVERHEAD: Duration = Duration::from_secs(4);
+
+/// Of kubeadm's static pods.
+const NAMESPACE: &str = "kube-system";
+
+/// Streams to members through the API server: each goes to the pod that is at the endpoint's
+/// address, each in a session of its own.
+pub struct PodStreams {
+    target: Arc<KubeTarget>,
+    /// Host of an endpoint → namespace and name of the pod there.
+    pods: BTreeMap<String, (String, String)>,
+    /// The same for pods that the kubelets are yet to make, such as that of a member being replaced.
+    expected: BTreeMap<String, (String, String)>,
+    /// For addresses at which there is no pod: from another pod's node.
+    helper: Option<HelperStreams>,
+}
+
+impl PodStreams {
+    /// To these pods, by every address that they are known under.
+    pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
+        let mut known = BTreeMap::new();
+        for pod in pods {
+            let own = pod.own_hosts();
+            for host in own {
+                known
+                    .entry(host)
+                    .or_insert_with(|| (pod.namespace.clone(), pod.name.clone()));
+            }
+        }
+        Self {
+            target,
+            pods: known,
+            expected: BTreeMap::new(),
+            helper: None,
+        }
+    }
+
+    /// The same, with the pods that kubeadm's nodes have whenever their etcd runs
+    /// (kubernetes pkg/kubelet/config/common.go: a static pod's name ends with its node's).
+    #[must_use]
+    pub fn with_nodes(mut self, seen: &KubernetesObservation) -> Self {
+        self.expected = expected(seen);
+        self
+    }
+
+    /// The same, with a helper pod for members whose own pods are not there. A forward costs a
+    /// fraction of an exec, so it comes first.
+    #[must_use]
+    pub fn or_by(mut self, helper: HelperStreams) -> Self {
+        self.helper = Some(helper);
+        self
+    }
+}
+
+impl StreamFactory for PodStreams {
+    fn open<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
+        Box::pin(async move {
+            let name = endpoint.to_string();
+            let known = self.pods.get(&endpoint.host);
+            let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
+                if let Some(helper) = &self.helper {
+                    return helper.open(endpoint).await;
+                }
+                return Err(EtcdError::NoRoute {
+                    endpoint: name,
+                    why: "no etcd pod has that address: there is nothing to forward to".to_owned(),
+                });
+            };
+            match port_forward(&self.target, namespace, pod, endpoint.port).await {
+                Ok(stream) => Ok(Box::new(stream) as Box<dyn Stream>),
+                Err(error) => match &self.helper {
+                    Some(helper) if known.is_none() => helper.open(endpoint).await,
+                    _ => Err(not_forwarded(name, &error)),
+                },
+            }
+        })
+    }
+
+    fn overhead(&self) -> Duration {
+        match &self.helper {
+            Some(helper) => helper.overhead(),
+            None => OVERHEAD,
+        }
+    }
+}
+
+fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
+    let place = seen.etcd.as_ref();
+    let is_kubeadms = place.is_some_and(|place| place.source == "kubeadm" && place.static_pods);
+    let nodes = seen.nodes.iter().filter(|_| is_kubeadms);
+    let addresses = nodes.flat_map(|node| {
+        let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
+        let addresses = node.addresses.iter();
+        addresses.map(move |address| (address.clone(), pod.clone()))
+    });
+    addresses.collect()
+}
+
+fn not_forwarded(endpoint: String, error: &KubeError) -> EtcdError {
+    EtcdError::NoRoute {
+        endpoint,
+        why: error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::{EtcdPlace, NodeObservation};
+
+    /// A member that is being replaced has no pod for a while, and is reached once it has one again.
+    #[test]
+    fn the_pod_of_a_node_is_known_before_it_is_there() {
+        let mut seen = KubernetesObservation {
+            nodes: vec![NodeObservation {
+                name: "cp-2".to_owned(),
+                addresses: vec!["10.0.0.2".to_owned(), "cp-2".to_owned()],
+                ..NodeObservation::default()
+            }],
+            ..KubernetesObservation::default()
+        };
+        assert!(expected(&seen).is_empty(), "who knows where etcd is");
+        seen.etcd = Some(EtcdPlace {
+            source: "kubeadm".to_owned(),
+            static_pods: true,
+            ..EtcdPlace::default()
+        });
+        let pod = ("kube-system".to_owned(), "etcd-cp-2".to_owned());
+        assert_eq!(expected(&seen).get("10.0.0.2"), Some(&pod));
+    }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Access: from flags, environment and files to the ways into etcd.
+
+pub mod api;
+pub mod args;
+mod choose;
+mod config_file;
+mod container;
+mod context_file;
+mod disposable;
+mod duration;
+mod environment;
+mod found;
+mod kube_task;
+mod needs_linux;
+mod one_cluster;
+mod open;
+mod password;
+mod settings;
+mod silent_hosts;
+mod source;
+mod topology_cache;
+
+pub use choose::{Circumstances, choose};
+pub use config_file::parse_config_file;
+pub use container::{
+    client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
+};
+pub use context_file::ContextFile;
+pub use disposable::Disposable;
+pub use duration::parse_duration;
+pub use environment::Environment;
+pub use found::{Access, Arrival, Earlier};
+pub use needs_linux::needs_linux;
+pub use one_cluster::of_one_cluster;
+pub use open::{open, settings};
+pub use password::with_password;
+pub use settings::{Login, Origin, Settings};
+pub use silent_hosts::SilentHosts;
+pub use source::docker::{EngineTarget, endpoints_of, targets as engine_targets};
+pub use source::kubernetes::selection as kubernetes_selection;
+pub use source::local::{local_config, local_distribution};
+pub use topology_cache::{CacheKeys, Topology, TopologyCache};

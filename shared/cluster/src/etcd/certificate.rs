@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use diagnosis::model::CertificateFacts;
+use jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+/// Reads the facts of one certificate in DER form; the reason in words where it cannot be read.
+pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
+    let (_, certificate) = X509Certificate::from_der(der).map_err(|error| error.to_string())?;
+    let time = |time: x509_parser::time::ASN1Time| {
+        Timestamp::from_second(time.timestamp()).map_err(|error| error.to_string())
+    };
+    let mut dns_names = Vec::new();
+    let mut ip_addresses = Vec::new();
+    if let Ok(Some(names)) = certificate.subject_alternative_name() {
+        for name in &names.value.general_names {
+            match name {
+                GeneralName::DNSName(dns) => dns_names.push((*dns).to_owned()),
+                GeneralName::IPAddress(bytes) => ip_addresses.extend(ip_text(bytes)),
+                _ => {}
+            }
+        }
+    }
+    let usage = certificate.extended_key_usage().ok().flatten();
+    Ok(CertificateFacts {
+        subject: certificate.subject().to_string(),
+        issuer: certificate.issuer().to_string(),
+        not_before: time(certificate.validity().not_before)?,
+        not_after: time(certificate.validity().not_after)?,
+        dns_names,
+        ip_addresses,
+        server_auth: usage.as_ref().map(|u| u.value.server_auth || u.value.any),
+        client_auth: usage.as_ref().map(|u| u.value.client_auth || u.value.any),
+        is_ca: certificate.is_ca(),
+        sha256: Sha256::digest(der)
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect(),
+    })
+}
+
+fn ip_text(bytes: &[u8]) -> Option<String> {
+    if let Ok(four) = <[u8; 4]>::try_from(bytes) {
+        return Some(Ipv4Addr::from(four).to_string());
+    }
+    <[u8; 16]>::try_from(bytes)
+        .ok()
+        .map(|sixteen| Ipv6Addr::from(sixteen).to_string())
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::{Arc, Mutex};
+
+use diagnosis::model::TlsObservation;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+
+use super::certificate::certificate_facts;
+use super::dial::{Dialer, Stream};
+use super::{Endpoint, EtcdError};
+
+/// Whether a probe's handshake goes on after a certificate that does not verify.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trust {
+    /// It goes on, so that an expired or foreign certificate can be described and nothing is asked.
+    Anyone,
+    /// It ends there, as on every connection that is used for more.
+    Verified,
+}
+
+/// A TLS handshake that was looked at.
+pub struct TlsProbe {
+    /// The chain that the server shows and whether it verifies.
+    pub facts: Result<TlsObservation, EtcdError>,
+    /// The connection, where it came about.
+    pub stream: Result<Box<dyn Stream>, EtcdError>,
+}
+
+impl TlsProbe {
+    /// Makes a handshake. `verifier` is the true one, whatever `trust` makes of its word; not one
+    /// byte of data is sent here.
+    pub async fn of(
+        dialer: &Dialer,
+        verifier: Arc<dyn ServerCertVerifier>,
+        trust: Trust,
+        endpoint: &Endpoint,
+    ) -> Self {
+        let seen = Arc::new(Seen {
+            verifier,
+            trust,
+            chain: Mutex::default(),
+        });
+        let mut config = ClientConfig::clone(dialer.tls());
+        config
+            .dangerous()
+            .set_certificate_verifier(Arc::clone(&seen) as Arc<dyn ServerCertVerifier>);
+        let stream = dialer
+            .with_tls(Arc::new(config))
+            .stream(endpoint, false)
+            .await;
+        let taken = seen.chain.lock().ok().and_then(|mut chain| chain.take());
+        let facts = match (taken, &stream) {
+            (Some((chain, verified)), _) => Ok(TlsObservation {
+                chain: chain
+                    .iter()
+                    .filter_map(|der| certificate_facts(der).ok())
+                    .collect(),
+                verified,
+            }),
+            (None, Err(error)) => Err(error.clone()),
+            (None, Ok(_)) => Err(EtcdError::Tls {
+                endpoint: endpoint.to_string(),
+                why: "the server showed no certificate".to_owned(),
+            }),
+        };
+        Self { facts, stream }
+    }
+}
+
+type SeenChain = (Vec<CertificateDer<'static>>, Result<(), String>);
+
+/// Remembers the chain and the true verifier's word.
+#[derive(Debug)]
+struct Seen {
+    verifier: Arc<dyn ServerCertVerifier>,
+    trust: Trust,
+    chain: Mutex<Option<SeenChain>>,
+}
+
+impl ServerCertVerifier for Seen {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let verdict = self.verifier.verify_server_cert(
+            end_entity,
+            intermediates,
+            server_name,
+            ocsp_response,
+            now,
+        );
+        let said =
+            verdict
+                .as_ref()
+                .map(|_| ())
+                .map_err(|error| match EtcdError::from_tls("", error) {
+                    EtcdError::ServerCertificate { why, .. } => why,
+                    _ => error.to_string(),
+                });
+        let chain = std::iter::once(end_entity).chain(intermediates);
+        if let Ok(mut slot) = self.chain.lock() {
+            *slot = Some((chain.map(|der| der.clone().into_owned()).collect(), said));
+        }
+        match self.trust {
+            Trust::Anyone => Ok(ServerCertVerified::assertion()),
+            Trust::Verified => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls12_signature(message, cert, dss)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls13_signature(message, cert, dss)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.verifier.supported_verify_schemes()
+    }
+}

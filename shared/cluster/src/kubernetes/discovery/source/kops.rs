@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::EtcdConfig;
+use k8s_openapi::api::core::v1::Pod;
+
+use crate::etcd::Endpoint;
+use crate::kubernetes::discovery::pod::etcd_in;
+use crate::kubernetes::discovery::{ApiObjects, Discovered, EtcdPod, Runs};
+
+/// The client port of the cluster `main`; `events` has 4002 (kops pkg/model/components/etcdmanager).
+const MAIN_CLIENT_PORT: u16 = 4001;
+
+/// kops: etcd-manager pods, which run etcd as a child, for two clusters.
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let mut pods = Vec::new();
+    for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
+        let Some(mut manager) = manager_pod(pod) else {
+            continue;
+        };
+        // The manager's own words are no flags of etcd.
+        manager.process.config = EtcdConfig::default();
+        pods.push(manager);
+    }
+    if pods.is_empty() {
+        return None;
+    }
+    let endpoints = pods
+        .iter()
+        .filter_map(|pod| pod.host_address.clone())
+        .map(|host| Endpoint {
+            tls: true,
+            host,
+            port: MAIN_CLIENT_PORT,
+        })
+        .collect();
+    let mut found = Discovered::of_pods(
+        "etcd-manager of kops, cluster main",
+        Runs::StaticPods,
+        pods,
+        MAIN_CLIENT_PORT,
+    );
+    found.endpoints = endpoints;
+    if let Some(pod) = found.pods.first() {
+        // kops docs/operations/etcd_administration: its certificates name no node's address.
+        let note = format!(
+            "etcd-manager keeps etcd's client and certificates to itself; ask in its pod: `kubectl -n \
+             kube-system exec {} -- sh -c 'D=/rootfs/srv/kubernetes/kube-apiserver; [ -d $D ] || \
+             D=/rootfs/etc/kubernetes/pki/kube-apiserver; ETCDCTL_API=3 \
+             $(ls /opt/etcd-v3*/etcdctl | tail -n 1) --endpoints=https://127.0.0.1:{MAIN_CLIENT_PORT} \
+             --cacert=$D/etcd-ca.crt --cert=$D/etcd-client.crt --key=$D/etcd-client.key endpoint health'`",
+            pod.name
+        );
+        found = found.noted(note);
+    }
+    let events = objects.labelled("kube-system", "k8s-app", "etcd-manager-events");
+    if events.count() > 0 {
+        found = found.noted(
+            "kops runs a second etcd for events (client port 4002): name it with `--endpoints` to \
+             look at it",
+        );
+    }
+    Some(found)
+}
+
+/// etcd-manager's pod: its only container runs etcd.
+fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
+    etcd_in(pod, pod.spec.as_ref()?.containers.first()?)
+}

@@ -1,0 +1,311 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::{Explain, Kind};
+
+use crate::kubernetes::KubeError;
+
+/// Why there is no helper pod.
+#[derive(Debug, thiserror::Error)]
+pub enum HelperPodError {
+    /// The API server or the kubelet.
+    #[error(transparent)]
+    Api(#[from] KubeError),
+    /// The account has no right to it.
+    #[error("no right to {verb} {what} in namespace {namespace}: {message}")]
+    NoRight {
+        /// `create`, `delete`, …
+        verb: &'static str,
+        /// `pods`, `configmaps`, `pods/exec`.
+        what: &'static str,
+        /// Namespace.
+        namespace: String,
+        /// The API server's words.
+        message: String,
+    },
+    /// An admission turned it down.
+    #[error("the cluster does not admit a helper pod on node {node}: {message}")]
+    NotAdmitted {
+        /// Node.
+        node: String,
+        /// The admission's words.
+        message: String,
+    },
+    /// AlwaysPullImages.
+    #[error(
+        "the admission plugin AlwaysPullImages makes node {node} pull {image} before the helper may run"
+    )]
+    AlwaysPull {
+        /// Node.
+        node: String,
+        /// Image.
+        image: String,
+    },
+    /// The image is not on the node.
+    #[error("the image {image} is not on node {node} ({why})")]
+    NoImage {
+        /// Node.
+        node: String,
+        /// Image.
+        image: String,
+        /// The kubelet's word.
+        why: String,
+    },
+    /// A folder of the node that it needs is not there.
+    #[error("node {node} has no such folder for the helper pod: {why}")]
+    NoFolder {
+        /// Node.
+        node: String,
+        /// The kubelet's word.
+        why: String,
+    },
+    /// The kubelet does not run it.
+    #[error("the kubelet of node {node} did not start the helper pod within {seconds} s: {last}")]
+    NotStarted {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+        /// What was seen last.
+        last: String,
+    },
+    /// The kubelet takes no notice of it.
+    #[error(
+        "the kubelet of node {node} has taken no notice of the helper pod for {seconds} s: it does not \
+         run, or does not reach the API server"
+    )]
+    NotSeen {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+    },
+    /// The API server cannot reach the kubelet.
+    #[error("the kubelet of node {node} cannot be reached: {message}")]
+    KubeletAway {
+        /// Node.
+        node: String,
+        /// The API server's words.
+        message: String,
+    },
+    /// The connection to the helper ended before its answer.
+    #[error("the connection to the helper pod on node {node} ended before its answer did")]
+    CutOff {
+        /// Node.
+        node: String,
+    },
+    /// It was deleted, and its kubelet does not take it away.
+    #[error("the helper pod on node {node} was deleted and is still there {seconds} s later")]
+    Stays {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+    },
+    /// It ended by itself.
+    #[error("the helper pod on node {node} ended: {why}")]
+    Ended {
+        /// Node.
+        node: String,
+        /// Why.
+        why: String,
+    },
+}
+
+impl HelperPodError {
+    /// A failed creation or deletion of an object.
+    pub(super) fn of_request(
+        error: KubeError,
+        verb: &'static str,
+        what: &'static str,
+        namespace: &str,
+        node: &str,
+    ) -> Self {
+        match error {
+            KubeError::Answered {
+                code: 403, message, ..
+            } if is_missing_right(&message) => Self::NoRight {
+                verb,
+                what,
+                namespace: namespace.to_owned(),
+                message,
+            },
+            // k8s `pkg/registry/core/pod/rest/subresources.go`, through apimachinery's proxy.
+            KubeError::Answered {
+                code: 500..=504,
+                message,
+                ..
+            } if message.contains("error dialing backend") => Self::KubeletAway {
+                node: node.to_owned(),
+                message,
+            },
+            KubeError::Answered {
+                code: 403 | 422 | 400,
+                message,
+                ..
+            } => Self::NotAdmitted {
+                node: node.to_owned(),
+                message,
+            },
+            other => Self::Api(other),
+        }
+    }
+
+    /// Whether it was not answered, or not to the end, so that asking anew helps.
+    pub fn is_unanswered(&self) -> bool {
+        matches!(
+            self,
+            Self::Api(KubeError::TimedOut { .. }) | Self::CutOff { .. }
+        )
+    }
+
+    /// Id of the refusal that it is, where nothing was changed because of it.
+    pub fn refusal_id(&self) -> Option<&'static str> {
+        match self {
+            Self::NoRight { .. } => Some("no-right"),
+            Self::NotAdmitted { .. } => Some("not-admitted"),
+            Self::AlwaysPull { .. } => Some("always-pull-images"),
+            Self::NoImage { .. } => Some("no-helper-image"),
+            Self::NotStarted { .. } | Self::NotSeen { .. } | Self::NoFolder { .. } => {
+                Some("helper-not-started")
+            }
+            Self::Api(_)
+            | Self::KubeletAway { .. }
+            | Self::CutOff { .. }
+            | Self::Stays { .. }
+            | Self::Ended { .. } => None,
+        }
+    }
+}
+
+/// RBAC's words: `User "x" cannot create resource "pods" in API group "" in the namespace "y"`.
+/// Pod Security and quotas answer 403, too, with words of their own.
+fn is_missing_right(message: &str) -> bool {
+    message.contains("cannot ") && message.contains(" resource ")
+}
+
+impl Explain for HelperPodError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Api(error) => error.kind(),
+            Self::KubeletAway { .. }
+            | Self::CutOff { .. }
+            | Self::Stays { .. }
+            | Self::Ended { .. } => Kind::Failed,
+            _ => Kind::Refused,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        Some(match self {
+            Self::Api(error) => return error.hint(),
+            Self::Ended { .. } => return None,
+            Self::NoRight { .. } => {
+                "`kubectl etcd-health --rbac` prints the ClusterRole that each way needs".to_owned()
+            }
+            // Kubernetes up to 1.24 (plugin/pkg/admission/security/podsecuritypolicy/admission.go):
+            // older ones say it in other words.
+            Self::NotAdmitted { message, .. }
+                if message.contains("PodSecurityPolicy")
+                    || message.contains("pod security policy") =>
+            {
+                "let the account use a policy that allows privileged pods (`kubectl get psp`): \
+                 `kubectl -n kube-system create role privileged --verb=use \
+                 --resource=podsecuritypolicies.policy --resource-name=POLICY`, then a rolebinding to \
+                 it; or work on the node itself with `--via local`"
+                    .to_owned()
+            }
+            Self::NotAdmitted { message, .. } if message.contains("PodSecurity") => {
+                "let privileged pods into that namespace: `kubectl label namespace kube-system \
+                 pod-security.kubernetes.io/enforce=privileged --overwrite`; or work on the node \
+                 itself with `--via local`"
+                    .to_owned()
+            }
+            Self::NotAdmitted { .. } => {
+                "exempt the namespace kube-system from that policy, or work on the node itself \
+                 with `--via local`"
+                    .to_owned()
+            }
+            Self::AlwaysPull { .. } => {
+                "give an image that the node can pull with `--helper-image IMAGE` (any image does, \
+                 also one without a shell), or work on the node itself with `--via local`"
+                    .to_owned()
+            }
+            Self::NoImage { .. } => {
+                "give an image that is on the node or that it can pull with `--helper-image IMAGE` \
+                 (any image does, also one without a shell)"
+                    .to_owned()
+            }
+            Self::NoFolder { .. } => "see on the node why the folder that etcd's manifest names is \
+                 missing: a file system that is not mounted, say; where its data is gone for good, make \
+                 the empty folder (`mkdir -m 700`). The folder of `--aside-dir` is to be made by you, too"
+                .to_owned(),
+            Self::NotStarted { node, .. } => format!(
+                "look at the kubelet of that node (`systemctl status kubelet`, `kubectl describe \
+                 node {node}`), or work on the node itself with `--via local`"
+            ),
+            Self::KubeletAway { .. } | Self::CutOff { .. } | Self::Stays { .. } => {
+                "see whether the kubelet of that node runs (`systemctl status kubelet` there), then \
+                 go on: what was done so far stays as it is"
+                    .to_owned()
+            }
+            Self::NotSeen { .. } => "see on the node whether its kubelet runs (`systemctl status \
+                 kubelet`, `journalctl -u kubelet`). Where it does, work on the node itself with `--via \
+                 local`: as kubeadm sets it up from 1.33 on, it speaks to the API server of its own node, \
+                 which is down with the etcd there. Where it does not, bring it back first: nothing else \
+                 ends the etcd pod or starts the new one"
+                .to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answered(code: u16, message: &str) -> KubeError {
+        KubeError::Answered {
+            server: "s".to_owned(),
+            what: "w".to_owned(),
+            code,
+            reason: "Forbidden".to_owned(),
+            message: message.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_missing_right_is_told_from_an_admission() {
+        let of = |message: &str| {
+            HelperPodError::of_request(
+                answered(403, message),
+                "create",
+                "pods",
+                "kube-system",
+                "n1",
+            )
+        };
+        let rbac = of(
+            "pods is forbidden: User \"jane\" cannot create resource \"pods\" in API group \"\" in \
+             the namespace \"kube-system\"",
+        );
+        assert_eq!(rbac.refusal_id(), Some("no-right"));
+        let security =
+            of("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
+        assert_eq!(security.refusal_id(), Some("not-admitted"));
+        assert!(security.hint().unwrap().contains("enforce=privileged"));
+        for policy in [
+            "pods \"x\" is forbidden: PodSecurityPolicy: unable to admit pod: []",
+            "pods \"x\" is forbidden: unable to validate against any pod security policy: []",
+        ] {
+            let hint = of(policy).hint().unwrap();
+            assert!(hint.contains("podsecuritypolicies.policy"), "{hint}");
+        }
+        let dial = answered(
+            500,
+            "error dialing backend: dial tcp 10.0.0.1:10250: connection refused",
+        );
+        let away = HelperPodError::of_request(dial, "create", "pods/exec", "kube-system", "n1");
+        assert!(away.hint().unwrap().contains("systemctl status kubelet"));
+        let other = HelperPodError::of_request(answered(500, "x"), "create", "pods", "a", "b");
+        assert_eq!(other.refusal_id(), None);
+    }
+}

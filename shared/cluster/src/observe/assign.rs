@@ -1,0 +1,433 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use diagnosis::model::{
+    KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe,
+    ProcessObservation, TlsObservation,
+};
+
+use super::Asked;
+use super::owners::{Listed, client_endpoints, owners};
+use super::reference_list::ReferenceList;
+use crate::etcd::Endpoint;
+
+/// A peer port's handshake: the peer URL's endpoint and the outcome.
+pub type PeerTls = (Endpoint, Probe<TlsObservation>);
+
+/// Puts answers, processes and nodes to the members of the list. Pure: nothing is asked here.
+pub fn assign(
+    list: &ReferenceList,
+    mut asked: Vec<Asked>,
+    mut processes: Vec<ProcessObservation>,
+    peer_tls: &[PeerTls],
+    kubernetes: Option<&KubernetesObservation>,
+) -> Vec<MemberObservation> {
+    let endpoints = own_endpoints(&list.members);
+    let answers = answers_of(list, &endpoints, &mut asked);
+    let nodes: Vec<Option<NodeObservation>> = list
+        .members
+        .iter()
+        .map(|member| node_of(member, &list.members, kubernetes))
+        .collect();
+    let known: Vec<Listed<'_>> = list
+        .members
+        .iter()
+        .zip(&endpoints)
+        .zip(&nodes)
+        .map(|((member, endpoints), node)| Listed {
+            member,
+            endpoints,
+            node: node.as_ref(),
+        })
+        .collect();
+    let owned = owners(&known, &mut processes);
+    let mut members = Vec::new();
+    for (((member, answer), process), node) in
+        list.members.iter().zip(answers).zip(owned).zip(nodes)
+    {
+        let peer = peer_tls
+            .iter()
+            .find(|(endpoint, _)| peer_endpoints(member).contains(endpoint));
+        members.push(MemberObservation {
+            label: label(member, &list.members),
+            process,
+            peer_tls: peer.map_or(Probe::NotTried, |(_, probe)| probe.clone()),
+            node,
+            ..observed(answer, Some(member.clone()))
+        });
+    }
+    // Processes and answers that no list entry claims.
+    for process in processes {
+        let label = process
+            .config
+            .get("name")
+            .unwrap_or(&process.name)
+            .to_owned();
+        let own = client_endpoints(&process);
+        let answer = take(&mut asked, |a| speaks_at(&own, &a.endpoint));
+        members.push(MemberObservation {
+            label,
+            process: Some(process),
+            ..observed(answer, None)
+        });
+    }
+    for answer in asked {
+        // A guessed address where nothing answers says nothing of any member.
+        if answer.header().is_some() || list.members.is_empty() {
+            let label = answer.endpoint.authority();
+            members.push(MemberObservation {
+                label,
+                ..observed(Some(answer), None)
+            });
+        }
+    }
+    members
+}
+
+/// What each member of the list answered: first those that say themselves who they are, then by
+/// address, so that a foreign process at a member's address is only taken where nobody answers as that
+/// member.
+fn answers_of(
+    list: &ReferenceList,
+    endpoints: &[Vec<Endpoint>],
+    asked: &mut Vec<Asked>,
+) -> Vec<Option<Asked>> {
+    let is = |member: &ListedMember, asked: &Asked| {
+        asked.header().is_some_and(|h| {
+            h.member_id == member.id && list.cluster_id.is_none_or(|c| c == h.cluster_id)
+        })
+    };
+    let mut answers = Vec::new();
+    for (member, own) in list.members.iter().zip(endpoints) {
+        // Another's address may lead to it too.
+        let answer = take(asked, |a| is(member, a) && speaks_at(own, &a.endpoint))
+            .or_else(|| take(asked, |a| is(member, a)));
+        answers.push(answer);
+    }
+    for ((member, slot), own) in list.members.iter().zip(&mut answers).zip(endpoints) {
+        if slot.is_none() {
+            *slot = take(asked, |a| speaks_at(own, &a.endpoint)).or_else(|| {
+                // What answers at another port of the host is somebody else.
+                take(asked, |a| {
+                    a.header().is_none() && same_host(member, own, &a.endpoint)
+                })
+            });
+        }
+    }
+    // What is left of a member was asked by a second address: the loopback, a load balancer.
+    asked.retain(|a| !list.members.iter().any(|member| is(member, a)));
+    answers
+}
+
+/// The member's name; with its id where another one has that name, too.
+fn label(member: &ListedMember, list: &[ListedMember]) -> String {
+    let label = member.label();
+    let namesakes = list.iter().filter(|other| other.label() == label);
+    if namesakes.count() > 1 {
+        format!("{label}@{}", member.id)
+    } else {
+        label
+    }
+}
+
+fn observed(answer: Option<Asked>, listed: Option<ListedMember>) -> MemberObservation {
+    let learner = listed.as_ref().is_some_and(|member| member.is_learner);
+    let Some(asked) = answer else {
+        return MemberObservation {
+            listed,
+            ..MemberObservation::default()
+        };
+    };
+    let linearizable_read = if learner && asked.linearizable_read.error().is_some() {
+        Probe::Skipped {
+            reason: "a learner answers no linearizable reads".to_owned(),
+        }
+    } else {
+        asked.linearizable_read
+    };
+    let member_list = match asked.member_list {
+        Probe::Answered {
+            value: (_, list),
+            took_ms,
+        } => Probe::Answered {
+            value: list,
+            took_ms,
+        },
+        Probe::Failed { error } => Probe::Failed { error },
+        Probe::Skipped { reason } => Probe::Skipped { reason },
+        Probe::NotTried => Probe::NotTried,
+    };
+    MemberObservation {
+        listed,
+        endpoint: Some(asked.endpoint.to_string()),
+        status: asked.status,
+        linearizable_read,
+        serializable_read: asked.serializable_read,
+        member_list,
+        alarms: asked.alarms,
+        http_health: asked.http_health,
+        http_readyz: asked.http_readyz,
+        metrics: asked.metrics,
+        client_tls: asked.client_tls,
+        clock_offset_seconds: asked.clock_offset_seconds,
+        ..MemberObservation::default()
+    }
+}
+
+fn take<T>(list: &mut Vec<T>, test: impl Fn(&T) -> bool) -> Option<T> {
+    let at = list.iter().position(test)?;
+    Some(list.remove(at))
+}
+
+/// etcd's usual client port.
+const CLIENT_PORT: u16 = 2379;
+
+/// The endpoints under which a member is asked: its client URLs; where those are of no use from
+/// outside (k0s advertises https://127.0.0.1:2379), the peer's host with the client's port; for a
+/// member that never started, the peer's host with the port that the others have.
+fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
+    let peers = peer_endpoints(member);
+    let peer_host = peers
+        .iter()
+        .map(|p| &p.host)
+        .find(|host| !is_unspecific(host));
+    let mut found = Vec::new();
+    for url in &member.client_urls {
+        let Ok(mut endpoint) = Endpoint::parse(url, true) else {
+            continue;
+        };
+        if is_unspecific(&endpoint.host)
+            && let Some(host) = peer_host
+        {
+            endpoint.host.clone_from(host);
+        }
+        if !found.contains(&endpoint) {
+            found.push(endpoint);
+        }
+    }
+    if found.is_empty()
+        && let Some(peer) = peers.first()
+    {
+        found.push(Endpoint {
+            tls: peer.tls,
+            host: peer.host.clone(),
+            port: usual_port,
+        });
+    }
+    found
+}
+
+/// The client port that all members of a list have, else etcd's usual one.
+fn usual_port(list: &[ListedMember]) -> u16 {
+    let urls = list.iter().flat_map(|member| &member.client_urls);
+    let ports: BTreeSet<u16> = urls
+        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.port))
+        .collect();
+    match ports.first() {
+        Some(port) if ports.len() == 1 => *port,
+        _ => CLIENT_PORT,
+    }
+}
+
+/// The same for a whole list, without those that several members have where each has one of its own
+/// too: charts let every member also advertise the Service, which leads to any of them.
+pub fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
+    let port = usual_port(list);
+    let mut all: Vec<Vec<Endpoint>> = list.iter().map(|m| endpoints_of(m, port)).collect();
+    let mut members: BTreeMap<String, usize> = BTreeMap::new();
+    for endpoint in all.iter().flatten() {
+        *members.entry(endpoint.authority()).or_default() += 1;
+    }
+    for endpoints in &mut all {
+        let is_own = |endpoint: &Endpoint| members.get(&endpoint.authority()) == Some(&1);
+        if endpoints.iter().any(is_own) {
+            endpoints.retain(is_own);
+        }
+    }
+    all
+}
+
+/// A member's peer URLs as endpoints.
+pub fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
+    member
+        .peer_urls
+        .iter()
+        .filter_map(|url| Endpoint::parse(url, true).ok())
+        .collect()
+}
+
+/// A loopback or wildcard address, which every machine has.
+pub fn is_unspecific(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+fn speaks_at(own: &[Endpoint], endpoint: &Endpoint) -> bool {
+    own.iter()
+        .any(|e| e.host == endpoint.host && e.port == endpoint.port)
+}
+
+fn same_host(member: &ListedMember, own: &[Endpoint], endpoint: &Endpoint) -> bool {
+    !is_unspecific(&endpoint.host)
+        && peer_endpoints(member)
+            .iter()
+            .chain(own)
+            .any(|e| e.host == endpoint.host)
+}
+
+/// By an address; by the name only where no other member has it.
+fn node_of(
+    member: &ListedMember,
+    list: &[ListedMember],
+    kubernetes: Option<&KubernetesObservation>,
+) -> Option<NodeObservation> {
+    let hosts: Vec<String> = peer_endpoints(member)
+        .into_iter()
+        .chain(endpoints_of(member, CLIENT_PORT))
+        .map(|e| e.host)
+        .collect();
+    let nodes = &kubernetes?.nodes;
+    nodes
+        .iter()
+        .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
+        .or_else(|| {
+            let namesakes = list.iter().filter(|other| other.name == member.name);
+            let is_alone = namesakes.count() == 1;
+            nodes
+                .iter()
+                .find(|node| is_alone && node.name == member.name)
+        })
+        .cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use diagnosis::model::{ClusterId, MemberId, ReadProbe, ResponseHeader};
+
+    const SERVICE: &str = "http://etcd.databases.svc:2379";
+
+    /// As charts make them: each member also advertises the Service.
+    fn list() -> ReferenceList {
+        ReferenceList {
+            cluster_id: Some(ClusterId(1)),
+            members: (1..=3)
+                .map(|id| ListedMember {
+                    id: MemberId(id),
+                    name: format!("etcd-{id}"),
+                    peer_urls: vec![format!("http://etcd-{id}.headless:2380")],
+                    client_urls: vec![
+                        format!("http://etcd-{id}.headless:2379"),
+                        SERVICE.to_owned(),
+                    ],
+                    is_learner: false,
+                })
+                .collect(),
+            ..ReferenceList::default()
+        }
+    }
+
+    fn answer(url: &str, member: u64) -> Asked {
+        let header = ResponseHeader {
+            cluster_id: ClusterId(1),
+            member_id: MemberId(member),
+            ..ResponseHeader::default()
+        };
+        Asked {
+            serializable_read: Probe::answered(ReadProbe { header }, Duration::ZERO),
+            ..Asked::not_asked(Endpoint::parse(url, false).unwrap())
+        }
+    }
+
+    fn endpoints(asked: Vec<Asked>) -> Vec<Option<String>> {
+        let members = assign(&list(), asked, Vec::new(), &[], None);
+        members.into_iter().map(|m| m.endpoint).collect()
+    }
+
+    #[test]
+    fn an_address_that_leads_to_any_member_is_nobody_s() {
+        let own: Vec<Vec<String>> = own_endpoints(&list().members)
+            .into_iter()
+            .map(|own| own.iter().map(ToString::to_string).collect())
+            .collect();
+        let expected = [1, 2, 3].map(|id| vec![format!("http://etcd-{id}.headless:2379")]);
+        assert_eq!(own, expected);
+        // Where that is all they have, it stays.
+        let mut only = list().members;
+        for member in &mut only {
+            member.client_urls.remove(0);
+        }
+        assert_eq!(own_endpoints(&only)[2][0].to_string(), SERVICE);
+    }
+
+    #[test]
+    fn a_second_answer_of_a_member_makes_no_other_member_of_it() {
+        let silent =
+            Asked::not_asked(Endpoint::parse("http://etcd-2.headless:2379", false).unwrap());
+        let asked = vec![
+            answer(SERVICE, 1),
+            answer("http://127.0.0.1:2379", 3),
+            answer("http://etcd-1.headless:2379", 1),
+            silent,
+            answer("http://etcd-3.headless:2379", 3),
+        ];
+        let expected = [1, 2, 3].map(|id| Some(format!("http://etcd-{id}.headless:2379")));
+        assert_eq!(endpoints(asked), expected);
+    }
+
+    #[test]
+    fn a_member_s_address_that_leads_to_another_is_told() {
+        let astray = || answer("http://etcd-3.headless:2379", 2);
+        let right = || answer("http://etcd-2.headless:2379", 2);
+        for asked in [vec![astray(), right()], vec![right(), astray()]] {
+            let got = endpoints(asked);
+            assert_eq!(got[2].as_deref(), Some("http://etcd-3.headless:2379"));
+        }
+    }
+
+    #[test]
+    fn what_answers_at_another_port_of_a_silent_member_s_host_is_somebody_else() {
+        let stranger = |url: &str| {
+            let mut answer = answer(url, 9);
+            if let Probe::Answered { value, .. } = &mut answer.serializable_read {
+                value.header.cluster_id = ClusterId(2);
+            }
+            answer
+        };
+        let asked = |port| {
+            vec![
+                answer("http://etcd-1.headless:2379", 1),
+                stranger(&format!("http://etcd-2.headless:{port}")),
+                answer("http://etcd-3.headless:2379", 3),
+            ]
+        };
+        assert_eq!(endpoints(asked(2383))[1], None);
+        let foreign = endpoints(asked(2379)).swap_remove(1);
+        assert_eq!(foreign.as_deref(), Some("http://etcd-2.headless:2379"));
+    }
+
+    #[test]
+    fn a_member_that_never_started_is_asked_at_the_others_port() {
+        let mut members = list().members;
+        for member in &mut members {
+            member.client_urls = vec![format!("http://{}:2383", member.name)];
+        }
+        members[1].client_urls.clear();
+        let own = own_endpoints(&members);
+        assert_eq!(own[1][0].to_string(), "http://etcd-2.headless:2383");
+    }
+
+    #[test]
+    fn members_with_one_name_have_labels_of_their_own() {
+        let mut list = list();
+        list.members[1].name = "etcd-1".to_owned();
+        let members = assign(&list, Vec::new(), Vec::new(), &[], None);
+        let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
+        assert_eq!(labels, ["etcd-1@1", "etcd-1@2", "etcd-3"]);
+    }
+}

@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Another etcd cluster on the same nodes, such as the one that kubespray makes for events: its names
+//! and addresses may be those of the cluster that is meant, its ports are not.
+
+use std::collections::BTreeSet;
+
+use diagnosis::model::{ListedMember, ProcessObservation};
+
+use super::Asked;
+use super::assign::is_unspecific;
+use crate::etcd::Endpoint;
+
+/// etcd's usual client port.
+const CLIENT_PORT: u16 = 2379;
+
+/// Host and port.
+type Address = (String, u16);
+
+/// The addresses by which something speaks of its cluster.
+#[derive(Clone, Debug, Default)]
+struct Addresses {
+    peers: BTreeSet<Address>,
+    clients: BTreeSet<Address>,
+}
+
+/// Takes the processes and answers of clusters that run beside the one that is meant out of the lists,
+/// and says so. Meant is the one that the `named` endpoints lead to, else the one on etcd's usual port.
+///
+/// Members of one cluster name each other in their settings and lists; so does one that was started with
+/// a wrong list of its own, by its address at least. Whatever names no address stays.
+pub fn set_apart(
+    named: &[Endpoint],
+    known: &[ListedMember],
+    processes: &mut Vec<ProcessObservation>,
+    asked: &mut Vec<Asked>,
+) -> Option<String> {
+    let mut clusters: Vec<Addresses> = Vec::new();
+    let of_processes = processes.iter().map(Addresses::of_process);
+    let of_answers = asked.iter().map(Addresses::of_answer);
+    let of_known = std::iter::once(Addresses::of_list(known));
+    for addresses in of_processes.chain(of_answers).chain(of_known) {
+        join(&mut clusters, addresses);
+    }
+    let is_named = |cluster: &Addresses| {
+        let mut named = named.iter().map(address);
+        named.any(|address| cluster.clients.contains(&address))
+    };
+    let best = clusters.iter().map(Addresses::port).min();
+    let (meant, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
+        if named.is_empty() {
+            Some(cluster.port()) == best
+        } else {
+            is_named(cluster)
+        }
+    });
+    let beside: Vec<Addresses> = others
+        .into_iter()
+        .filter(|other| meant.iter().any(|meant| other.runs_beside(meant)))
+        .collect();
+    if beside.is_empty() {
+        return None;
+    }
+    let is_beside = |addresses: Addresses| beside.iter().any(|other| other.shares(&addresses));
+    processes.retain(|process| !is_beside(Addresses::of_process(process)));
+    asked.retain(|answer| !is_beside(Addresses::of_answer(answer)));
+    let clients = beside.iter().flat_map(|other| &other.clients);
+    let clients: Vec<String> = clients.map(authority).collect();
+    Some(format!(
+        "another etcd cluster runs on the same nodes and is no part of this report: look at it with \
+         `--endpoints {}`",
+        clients.join(",")
+    ))
+}
+
+/// Adds what speaks of one cluster to the others that do.
+fn join(clusters: &mut Vec<Addresses>, mut new: Addresses) {
+    if new.peers.is_empty() && new.clients.is_empty() {
+        return;
+    }
+    clusters.retain_mut(|cluster| {
+        let is_same = cluster.shares(&new);
+        if is_same {
+            new.peers.append(&mut cluster.peers);
+            new.clients.append(&mut cluster.clients);
+        }
+        !is_same
+    });
+    clusters.push(new);
+}
+
+impl Addresses {
+    fn of_process(process: &ProcessObservation) -> Self {
+        let setting = |flag: &str| process.config.get(flag).unwrap_or_default();
+        let members = setting("initial-cluster").split(',');
+        let peers = members.filter_map(|pair| Some(pair.split_once('=')?.1));
+        let clients = setting("listen-client-urls").split(',');
+        Self {
+            peers: specific(peers.chain(setting("initial-advertise-peer-urls").split(','))),
+            clients: specific(clients.chain(setting("advertise-client-urls").split(','))),
+        }
+    }
+
+    fn of_answer(asked: &Asked) -> Self {
+        let mut found = match asked.member_list.value() {
+            Some((_, list)) => Self::of_list(list),
+            None => Self::default(),
+        };
+        if !is_unspecific(&asked.endpoint.host) {
+            found.clients.insert(address(&asked.endpoint));
+        }
+        found
+    }
+
+    fn of_list(list: &[ListedMember]) -> Self {
+        let text = String::as_str;
+        Self {
+            peers: specific(list.iter().flat_map(|member| &member.peer_urls).map(text)),
+            clients: specific(list.iter().flat_map(|member| &member.client_urls).map(text)),
+        }
+    }
+
+    fn shares(&self, other: &Self) -> bool {
+        !self.peers.is_disjoint(&other.peers) || !self.clients.is_disjoint(&other.clients)
+    }
+
+    /// Its client port, in an order that has etcd's usual one first.
+    fn port(&self) -> (bool, u16) {
+        let ports = self.clients.iter().map(|(_, port)| *port);
+        let ports = ports.map(|port| (port != CLIENT_PORT, port));
+        ports.min().unwrap_or((true, u16::MAX))
+    }
+
+    /// Whether it has a host with the other one, and none of its ports. One that has a port of it
+    /// cannot run there beside it: it is a member that was started wrongly. Of an endpoint that answers
+    /// nothing it is not known to whom its port leads.
+    fn runs_beside(&self, other: &Self) -> bool {
+        if other.peers.is_empty() {
+            return false;
+        }
+        let all = |one: &Self| one.peers.union(&one.clients).cloned().collect::<Vec<_>>();
+        let (own, others) = (all(self), all(other));
+        let has = |test: fn(&Address, &Address) -> bool| {
+            own.iter()
+                .any(|own| others.iter().any(|other| test(own, other)))
+        };
+        has(|own, other| own.0 == other.0) && !has(|own, other| own.1 == other.1)
+    }
+}
+
+/// Those that lead to one machine.
+fn specific<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
+    urls.filter_map(|url| Endpoint::parse(url, true).ok())
+        .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .map(|endpoint| address(&endpoint))
+        .collect()
+}
+
+fn address(endpoint: &Endpoint) -> Address {
+    (endpoint.host.clone(), endpoint.port)
+}
+
+fn authority((host, port): &Address) -> String {
+    let endpoint = Endpoint {
+        tls: true,
+        host: host.clone(),
+        port: *port,
+    };
+    endpoint.authority()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::EtcdConfig;
+    use diagnosis::testing as build;
+
+    /// Member `index` of a cluster of `nodes` with these ports, as its own flags tell it.
+    fn process(index: usize, nodes: &[usize], client: u16, peer: u16) -> ProcessObservation {
+        let list: Vec<String> = nodes
+            .iter()
+            .map(|node| format!("etcd{node}=https://10.0.0.{node}:{peer}"))
+            .collect();
+        let words = [
+            format!("--name=etcd{index}"),
+            format!("--advertise-client-urls=https://10.0.0.{index}:{client}"),
+            format!(
+                "--listen-client-urls=https://10.0.0.{index}:{client},https://127.0.0.1:{client}"
+            ),
+            format!("--initial-advertise-peer-urls=https://10.0.0.{index}:{peer}"),
+            format!("--initial-cluster={}", list.join(",")),
+        ];
+        ProcessObservation {
+            name: format!("etcd-{client}"),
+            config: EtcdConfig::from_command(words.iter().map(String::as_str), []),
+            ..build::process(index)
+        }
+    }
+
+    fn silent(url: &str) -> Asked {
+        Asked::not_asked(Endpoint::parse(url, true).unwrap())
+    }
+
+    const ALL: &[usize] = &[1, 2, 3];
+
+    fn left(
+        named: &[&str],
+        processes: Vec<ProcessObservation>,
+    ) -> (Vec<String>, Vec<String>, bool) {
+        let (mut processes, mut asked) = (processes, Vec::new());
+        for port in [2379, 2383] {
+            asked.push(silent(&format!("https://10.0.0.2:{port}")));
+        }
+        let named: Vec<_> = named
+            .iter()
+            .map(|url| Endpoint::parse(url, true).unwrap())
+            .collect();
+        let note = set_apart(&named, &[], &mut processes, &mut asked);
+        let names = processes.into_iter().map(|process| process.name);
+        let asked = asked.iter().map(|asked| asked.endpoint.authority());
+        (names.collect(), asked.collect(), note.is_some())
+    }
+
+    #[test]
+    fn a_second_cluster_on_the_same_nodes_is_set_apart_also_where_only_it_lives() {
+        let both = || {
+            let of = |port, peer| move |index| process(index, ALL, port, peer);
+            let events = [1, 2, 3].map(of(2383, 2382));
+            let main = [1, 3].map(of(2379, 2380));
+            events.into_iter().chain(main).collect::<Vec<_>>()
+        };
+        let (names, asked, told) = left(&[], both());
+        assert_eq!(names, ["etcd-2379"; 2]);
+        assert_eq!(asked, ["10.0.0.2:2379"]);
+        assert!(told);
+        // Who names the other one means it.
+        let (names, asked, _) = left(&["https://10.0.0.1:2383"], both());
+        assert_eq!(names, ["etcd-2383"; 3]);
+        assert_eq!(asked, ["10.0.0.2:2383"]);
+    }
+
+    #[test]
+    fn a_member_that_was_started_wrongly_stays() {
+        let main = |index| process(index, ALL, 2379, 2380);
+        // Alone, and with a peer port that the others do not know.
+        for peer in [2380, 2390] {
+            let wrong = process(2, &[2], 2379, peer);
+            let mut processes = vec![main(1), wrong, main(3)];
+            assert_eq!(set_apart(&[], &[], &mut processes, &mut Vec::new()), None);
+            assert_eq!(processes.len(), 3);
+        }
+        // Each node made a cluster of its own: no neighbours, but several clusters.
+        let mut processes: Vec<_> = [1, 2, 3].map(|n| process(n, &[n], 2379, 2380)).into();
+        assert_eq!(set_apart(&[], &[], &mut processes, &mut Vec::new()), None);
+        assert_eq!(processes.len(), 3);
+    }
+}

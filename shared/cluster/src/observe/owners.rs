@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which process runs which member.
+
+use std::cell::OnceCell;
+use std::cmp::Reverse;
+
+use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
+
+use super::assign::{is_unspecific, peer_endpoints};
+use crate::etcd::Endpoint;
+
+/// A member of the list with what else is known of it.
+pub struct Listed<'a> {
+    /// The entry.
+    pub member: &'a ListedMember,
+    /// Client endpoints that are its own.
+    pub endpoints: &'a [Endpoint],
+    /// Its Kubernetes node.
+    pub node: Option<&'a NodeObservation>,
+}
+
+/// A process that nobody has claimed yet.
+struct Unclaimed {
+    process: ProcessObservation,
+    /// Who it is by the end of its log: read only where nothing better tells it.
+    logged: OnceCell<Option<MemberId>>,
+}
+
+/// What can show whose a process is, the surest first. A peer URL is the only thing that etcd itself
+/// keeps unique; two members may have one name.
+const SIGNS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
+    |p, listed| p.speaks_for(listed),
+    |p, listed| p.clients().iter().any(|own| listed.endpoints.contains(own)),
+    |p, listed| p.logged() == Some(listed.member.id),
+    |p, listed| {
+        let name = p.process.config.get("name");
+        listed.member.is_started() && name == Some(&listed.member.name)
+    },
+    // Added, and started with a wrong URL or name: still what runs on that host.
+    |p, listed| {
+        let peers = peer_endpoints(listed.member);
+        let is_there = |own: &Endpoint| peers.iter().any(|peer| peer.host == own.host);
+        !listed.member.is_started() && p.clients().iter().any(is_there)
+    },
+    // A pod whose settings are in a file of the node (RKE2) says only where it runs.
+    |p, listed| {
+        let node = listed.node.map(|node| &node.name);
+        let is_there = p.process.node.is_some() && p.process.node.as_ref() == node;
+        is_there && p.process.config.get("name").is_none()
+    },
+];
+
+/// The process of each member, in their order; what is left in `processes` is nobody's, or it cannot
+/// be told whose it is. A wrong one would have the wrong member restarted or replaced.
+pub fn owners(
+    list: &[Listed<'_>],
+    processes: &mut Vec<ProcessObservation>,
+) -> Vec<Option<ProcessObservation>> {
+    let mut owned: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
+    let mut left: Vec<Unclaimed> = std::mem::take(processes)
+        .into_iter()
+        .map(|process| Unclaimed {
+            process,
+            logged: OnceCell::new(),
+        })
+        .collect();
+    for (strength, shows) in SIGNS.iter().enumerate() {
+        for (at, listed) in list.iter().enumerate() {
+            let has_one = owned.get(at).is_none_or(Option::is_some);
+            if has_one || left.is_empty() {
+                continue;
+            }
+            let is_its_alone = |p: &Unclaimed| {
+                shows(p, listed)
+                    && list.iter().filter(|other| shows(p, other)).count() == 1
+                    // What says that it is another one is not taken for this one by less.
+                    && (strength == 0 || !list.iter().any(|other| p.speaks_for(other)))
+            };
+            let claimed: Vec<usize> = (0..left.len())
+                .filter(|index| left.get(*index).is_some_and(is_its_alone))
+                .collect();
+            // Several lives of one member have its URL; of several with its name any may be another's.
+            let best = match claimed.as_slice() {
+                [one] => Some(*one),
+                _ if strength == 0 => claimed.iter().copied().max_by_key(|index| {
+                    (left.get(*index).map(Unclaimed::is_alive), Reverse(*index))
+                }),
+                _ => None,
+            };
+            if let (Some(index), Some(slot)) = (best, owned.get_mut(at)) {
+                *slot = Some(left.remove(index).process);
+            }
+        }
+    }
+    processes.extend(left.into_iter().map(|p| p.process));
+    owned
+}
+
+impl Unclaimed {
+    /// Whether it advertises the member's peer URL.
+    fn speaks_for(&self, listed: &Listed<'_>) -> bool {
+        let own = endpoints(&self.process, &["initial-advertise-peer-urls"]);
+        let peers = peer_endpoints(listed.member);
+        own.iter().any(|own| {
+            peers
+                .iter()
+                .any(|peer| (&peer.host, peer.port) == (&own.host, own.port))
+        })
+    }
+
+    fn clients(&self) -> Vec<Endpoint> {
+        client_endpoints(&self.process)
+    }
+
+    fn logged(&self) -> Option<MemberId> {
+        *self.logged.get_or_init(|| {
+            let lines = &self.process.log.value()?.lines;
+            let catalogue = etcd_logs::catalogue().ok()?;
+            let scan = catalogue
+                .scan(lines.iter().map(String::as_str), None)
+                .ok()?;
+            scan.identity.member_id?.parse().ok()
+        })
+    }
+
+    fn is_alive(&self) -> bool {
+        matches!(
+            self.process.state,
+            ProcessState::Running | ProcessState::Paused | ProcessState::Restarting
+        )
+    }
+}
+
+/// Where a process says that its clients find it; the loopback says nothing of where.
+pub fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
+    endpoints(process, &["advertise-client-urls", "listen-client-urls"])
+}
+
+fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
+    flags
+        .iter()
+        .filter_map(|flag| process.config.get(flag))
+        .flat_map(|urls| urls.split(','))
+        .filter_map(|url| Endpoint::parse(url, true).ok())
+        .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use diagnosis::model::{EtcdConfig, LogTail, Probe};
+    use diagnosis::testing as build;
+
+    /// Two members of one name, which etcd permits.
+    fn twins() -> Vec<ListedMember> {
+        let twin = |index| ListedMember {
+            name: "etcd1".to_owned(),
+            ..build::listed(index)
+        };
+        vec![twin(1), twin(2), build::listed(3)]
+    }
+
+    fn process(place: &str, words: &[&str]) -> ProcessObservation {
+        ProcessObservation {
+            seen_on: place.to_owned(),
+            config: EtcdConfig::from_command(words.iter().copied(), []),
+            ..build::process(1)
+        }
+    }
+
+    /// Where the process of each member was seen, and those of nobody.
+    fn seen(list: &[ListedMember], mut processes: Vec<ProcessObservation>) -> Vec<String> {
+        let endpoints: Vec<Vec<Endpoint>> = list
+            .iter()
+            .map(|m| {
+                m.client_urls
+                    .iter()
+                    .filter_map(|u| Endpoint::parse(u, true).ok())
+                    .collect()
+            })
+            .collect();
+        let listed: Vec<Listed<'_>> = list
+            .iter()
+            .zip(&endpoints)
+            .map(|(member, endpoints)| Listed {
+                member,
+                endpoints,
+                node: None,
+            })
+            .collect();
+        let owned = owners(&listed, &mut processes);
+        let owned = owned
+            .into_iter()
+            .map(|p| p.map_or("-".to_owned(), |p| p.seen_on));
+        owned
+            .chain(processes.into_iter().map(|p| format!("left {}", p.seen_on)))
+            .collect()
+    }
+
+    #[test]
+    fn of_two_members_with_one_name_each_has_its_own_process_or_none() {
+        let named = "--name=etcd1";
+        let second = "--initial-advertise-peer-urls=https://10.0.0.2:2380";
+        // The first one's engine does not answer.
+        let by_url = vec![process("b", &[named, second])];
+        assert_eq!(seen(&twins(), by_url), ["-", "b", "-"]);
+        let client = "--advertise-client-urls=https://10.0.0.2:2379";
+        let by_client = vec![process("b", &[named, client])];
+        assert_eq!(seen(&twins(), by_client), ["-", "b", "-"]);
+
+        let mut by_log = process("b", &[named]);
+        let line = format!(
+            "2026-11-22 07:41:43.251403 I | etcdserver: restarting member {} in cluster {} at commit index 9",
+            build::id(2),
+            build::CLUSTER
+        );
+        let tail = LogTail {
+            source: String::new(),
+            lines: vec![line],
+        };
+        by_log.log = Probe::answered(tail, Duration::ZERO);
+        assert_eq!(seen(&twins(), vec![by_log]), ["-", "b", "-"]);
+
+        let ambiguous = vec![process("b", &[named])];
+        assert_eq!(seen(&twins(), ambiguous), ["-", "-", "-", "left b"]);
+        let unique = vec![process("c", &["--name=etcd-n3"])];
+        assert_eq!(seen(&twins(), unique), ["-", "-", "c"]);
+    }
+
+    #[test]
+    fn of_two_lives_of_one_member_the_living_one_counts() {
+        let own = [
+            "--name=etcd-n3",
+            "--initial-advertise-peer-urls=https://10.0.0.3:2380",
+        ];
+        let old = ProcessObservation {
+            state: ProcessState::Exited,
+            ..process("old", &own)
+        };
+        let found = seen(&twins(), vec![old, process("new", &own)]);
+        assert_eq!(found, ["-", "-", "new", "left old"]);
+    }
+}

@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+
+use diagnosis::model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation};
+use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
+
+use super::Asked;
+use crate::access::Earlier;
+
+/// The member list that all else is compared with.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReferenceList {
+    /// The cluster.
+    pub cluster_id: Option<ClusterId>,
+    /// The members.
+    pub members: Vec<ListedMember>,
+    /// How far it can be trusted.
+    pub source: ListSource,
+}
+
+/// Chooses it: from members that answer linearizable reads, else from those that answer at all,
+/// else what an earlier run saw, else what the processes' own flags say.
+///
+/// A member that was started anew by mistake makes a one-member cluster, which answers every read, also
+/// where the true one has lost its quorum: it never counts where another cluster lists its address. Of
+/// others the one that an earlier run saw comes first, then one with a quorum, then the one with the
+/// most answering members, the longer list, the higher raft term.
+pub fn choose(
+    asked: &[Asked],
+    processes: &[ProcessObservation],
+    cached: &[ListedMember],
+) -> ReferenceList {
+    let mut clusters: BTreeMap<ClusterId, Vec<&Asked>> = BTreeMap::new();
+    for answer in asked {
+        if let Some((header, _)) = answer.member_list.value() {
+            clusters.entry(header.cluster_id).or_default().push(answer);
+        }
+    }
+    let outcasts: Vec<ClusterId> = clusters
+        .iter()
+        .filter(|(cluster, own)| {
+            let mut others = clusters.iter().filter(|(other, _)| other != cluster);
+            others.any(|(_, others)| is_outcast(own, others))
+        })
+        .map(|(cluster, _)| *cluster)
+        .collect();
+    clusters.retain(|cluster, _| !outcasts.contains(cluster));
+    let best = clusters.into_iter().max_by_key(|(_, answers)| {
+        let known = |list: &[ListedMember]| {
+            let is_known = |member: &&ListedMember| cached.iter().any(|old| old.id == member.id);
+            list.iter().filter(is_known).count()
+        };
+        (
+            lists(answers).map(known).max(),
+            answers.iter().any(|answer| confirms(answer)),
+            answers.len(),
+            lists(answers).map(<[_]>::len).max(),
+            answers.iter().filter_map(|a| term(a)).max(),
+        )
+    });
+    if let Some(list) = best.and_then(|(cluster, answers)| of_cluster(cluster, answers)) {
+        return list;
+    }
+    if !cached.is_empty() {
+        return ReferenceList {
+            cluster_id: None,
+            members: sorted(cached.to_vec()),
+            source: ListSource::Cache,
+        };
+    }
+    from_configuration(processes)
+}
+
+/// Whether these make a cluster of one member whose peer URL is in the longer list of those.
+fn is_outcast(own: &[&Asked], others: &[&Asked]) -> bool {
+    lists(own).all(|list| match list {
+        [alone] => lists(others).any(|others| {
+            let mut urls = others.iter().flat_map(|member| &member.peer_urls);
+            others.len() > 1 && urls.any(|url| alone.peer_urls.contains(url))
+        }),
+        _ => false,
+    })
+}
+
+fn lists<'a>(answers: &[&'a Asked]) -> impl Iterator<Item = &'a [ListedMember]> {
+    let lists = answers.iter().filter_map(|a| a.member_list.value());
+    lists.map(|(_, list)| list.as_slice())
+}
+
+fn confirms(answer: &Asked) -> bool {
+    answer.linearizable_read.value().is_some()
+}
+
+/// The list of the most advanced member, of those with a quorum where there are any: one that was
+/// removed while it was cut off has an old list.
+fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceList> {
+    let is_confirmed = answers.iter().any(|answer| confirms(answer));
+    answers.retain(|answer| !is_confirmed || confirms(answer));
+    let newest = answers.into_iter().max_by_key(|a| {
+        let applied = a
+            .status
+            .value()
+            .map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
+        (applied, std::cmp::Reverse(a.endpoint.clone()))
+    });
+    let (header, list) = newest?.member_list.value()?;
+    let member = list.iter().find(|m| m.id == header.member_id);
+    let member = member.map_or_else(|| header.member_id.to_string(), ListedMember::label);
+    Some(ReferenceList {
+        cluster_id: Some(cluster),
+        members: sorted(list.clone()),
+        source: if is_confirmed {
+            ListSource::Linearizable { member }
+        } else {
+            ListSource::Serializable { member }
+        },
+    })
+}
+
+/// What there is to say where the only cluster that answers is not the larger one that an earlier run
+/// saw at the same addresses: a member that was started anew by mistake calls itself healthy.
+///
+/// Where the first member of a cluster was bootstrapped alone, as kubeadm does, it gets its old ids again:
+/// then its data tell, which are older than those seen before.
+pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) -> Option<String> {
+    let cached = &earlier.members;
+    let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
+    let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
+    let is_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
+    let is_there = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
+    let headers = asked.iter().filter_map(Asked::header);
+    let own = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
+    let went_back = own.map(|header| header.revision).max() < Some(earlier.revision);
+    if !is_larger || !is_there || (cached.iter().any(is_same) && !went_back) {
+        return None;
+    }
+    let names: Vec<String> = cached.iter().map(ListedMember::label).collect();
+    Some(format!(
+        "{}, of {} members ({}): unless it was given up on purpose, that one has the data, \
+         and this one was started anew by mistake (on purpose: remove the file that \
+         `grep -l {} ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*` names)",
+        AccessReport::SEEN_BEFORE,
+        cached.len(),
+        names.join(", "),
+        cached
+            .first()
+            .map(|member| member.id.to_string())
+            .unwrap_or_default()
+    ))
+}
+
+fn term(asked: &Asked) -> Option<u64> {
+    asked.header().map(|header| header.raft_term)
+}
+
+fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
+    members.sort_by_key(ListedMember::label);
+    members
+}
+
+/// The list that the processes' `--initial-cluster` describes, with the ids that a first start
+/// derives from it. It is what was meant once, not what is.
+fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
+    let described = processes
+        .iter()
+        .filter_map(|p| Some((p, bootstrap_ids(&p.config)?)));
+    let Some((process, ids)) = described.max_by_key(|(_, ids)| ids.members.len()) else {
+        return ReferenceList::default();
+    };
+    let urls = parse_initial_cluster(process.config.get("initial-cluster").unwrap_or_default());
+    let own = |name: &str| {
+        processes
+            .iter()
+            .find(|p| p.config.get("name") == Some(name))
+    };
+    let members = ids.members.iter().map(|(name, id)| ListedMember {
+        id: *id,
+        name: name.clone(),
+        client_urls: own(name)
+            .and_then(|p| p.config.get("advertise-client-urls"))
+            .map(|urls| urls.split(',').map(str::to_owned).collect())
+            .unwrap_or_default(),
+        peer_urls: urls.get(name).cloned().unwrap_or_default(),
+        is_learner: false,
+    });
+    ReferenceList {
+        cluster_id: Some(ids.cluster),
+        members: sorted(members.collect()),
+        source: ListSource::Configuration,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::etcd::Endpoint;
+    use diagnosis::model::{MemberId, Probe, ReadProbe, ResponseHeader};
+
+    fn entry(id: u64) -> ListedMember {
+        ListedMember {
+            id: MemberId(id),
+            name: format!("m{id}"),
+            peer_urls: vec![format!("https://{id}:2380")],
+            ..ListedMember::default()
+        }
+    }
+
+    fn asked(id: u64, list: &[u64], confirmed: bool) -> Asked {
+        let header = ResponseHeader {
+            cluster_id: ClusterId(7),
+            member_id: MemberId(id),
+            ..ResponseHeader::default()
+        };
+        let answered = Duration::ZERO;
+        let list: Vec<ListedMember> = list.iter().map(|id| entry(*id)).collect();
+        Asked {
+            endpoint: Endpoint::parse(&format!("https://{id}:2379"), true).unwrap(),
+            status: Probe::NotTried,
+            linearizable_read: if confirmed {
+                Probe::answered(ReadProbe { header }, answered)
+            } else {
+                Probe::NotTried
+            },
+            serializable_read: Probe::NotTried,
+            member_list: Probe::answered((header, list), answered),
+            alarms: Probe::NotTried,
+            http_health: Probe::NotTried,
+            http_readyz: Probe::NotTried,
+            metrics: Probe::NotTried,
+            client_tls: Probe::NotTried,
+            clock_offset_seconds: None,
+            client: None,
+        }
+    }
+
+    #[test]
+    fn what_a_quorum_confirms_wins_over_the_longer_list_of_one_that_was_removed_while_cut_off() {
+        let answers = [
+            asked(1, &[1, 3], true),
+            asked(2, &[1, 2, 3], false),
+            asked(3, &[1, 3], true),
+        ];
+        let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
+        let list = choose(&answers, &[], &known);
+        assert!(matches!(list.source, ListSource::Linearizable { .. }));
+        let ids: Vec<u64> = list.members.iter().map(|member| member.id.0).collect();
+        assert_eq!(ids, [1, 3]);
+    }
+
+    /// Cluster 8, made by a new start at the address of member 2.
+    fn stranger() -> Asked {
+        let mut asked = asked(2, &[2], true);
+        if let Probe::Answered { value, .. } = &mut asked.member_list {
+            value.0.cluster_id = ClusterId(8);
+            value.0.member_id = MemberId(82);
+            value.1[0].id = MemberId(82);
+        }
+        asked
+    }
+
+    #[test]
+    fn a_cluster_of_one_never_stands_for_the_one_that_lists_its_address() {
+        let with_quorum = [asked(1, &[1, 2, 3], true), asked(3, &[1, 2, 3], true)];
+        let without = [asked(1, &[1, 2, 3], false)];
+        for others in [&with_quorum[..], &without[..]] {
+            for at in 0..=others.len() {
+                let mut answers = others.to_vec();
+                answers.insert(at, stranger());
+                // What a run against the stranger alone has remembered does not help it.
+                let remembered = ListedMember {
+                    id: MemberId(82),
+                    ..entry(2)
+                };
+                for cached in [vec![], vec![remembered]] {
+                    let list = choose(&answers, &[], &cached);
+                    assert_eq!(list.cluster_id, Some(ClusterId(7)));
+                }
+            }
+        }
+        // A cluster of one that nobody else lists is one.
+        let list = choose(&[stranger()], &[], &[]);
+        assert_eq!(list.cluster_id, Some(ClusterId(8)));
+    }
+
+    #[test]
+    fn a_smaller_cluster_than_was_known_at_its_address_is_told() {
+        let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
+        let told = |answer: Asked, members: &[ListedMember], revision: i64| {
+            let earlier = Earlier {
+                members: members.to_vec(),
+                revision,
+            };
+            let asked = [answer];
+            estrangement(&choose(&asked, &[], members), &asked, &earlier)
+        };
+        let note = told(stranger(), &known, 0).unwrap();
+        assert!(note.contains("3 members (m1, m2, m3)"), "{note}");
+        assert_eq!(told(stranger(), &[], 0), None);
+        // Made smaller on purpose its data go on; started anew under its old ids they begin again.
+        let smaller = || asked(1, &[1, 2], true);
+        let revision = smaller().header().unwrap().revision;
+        assert_eq!(told(smaller(), &known, revision), None);
+        assert!(told(smaller(), &known, revision + 1).is_some());
+    }
+}

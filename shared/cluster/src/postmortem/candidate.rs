@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{
+    Assessment, Finding, MemberId, MemberObservation, ProcessObservation, ProcessState, Subject,
+};
+use etcd_logs::{Severity, catalogue};
+
+/// A dead member whose files may explain a finding.
+#[derive(Clone, Debug)]
+pub(super) struct Candidate {
+    /// The finding's place in the list.
+    pub(super) finding: usize,
+    /// The member's id, where it is known.
+    pub(super) member: Option<MemberId>,
+    /// What runs it, or would.
+    pub(super) process: ProcessObservation,
+}
+
+/// The members that do not run, or not for long, and whose log blames their own files.
+pub(super) fn candidates(assessment: &Assessment) -> Vec<Candidate> {
+    let members = assessment.observation.members.iter();
+    members
+        .filter(|member| !member.answered())
+        .filter_map(|member| candidate(member, &assessment.findings))
+        .collect()
+}
+
+fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candidate> {
+    let process = member.process.as_ref()?;
+    let is_dead = match process.state {
+        ProcessState::Exited | ProcessState::Restarting => true,
+        // A crash loop that was met in one of its short lives.
+        ProcessState::Running => process.restart_count.is_some_and(|count| count > 0),
+        ProcessState::Paused | ProcessState::Created | ProcessState::Unknown => false,
+    };
+    let subject = Subject::Member {
+        id: member.id(),
+        name: member.label.clone(),
+    };
+    let finding = findings
+        .iter()
+        .position(|finding| finding.subject == subject && blames_files(finding))?;
+    is_dead.then(|| Candidate {
+        finding,
+        member: member.id(),
+        process: process.clone(),
+    })
+}
+
+/// Whether one of its log signatures is about the database, the raft snapshots or the log (groups A
+/// to C of the catalogue).
+fn blames_files(finding: &Finding) -> bool {
+    let Ok(catalogue) = catalogue() else {
+        return false;
+    };
+    std::iter::once(&finding.id)
+        .chain(&finding.echoes)
+        .filter_map(|id| catalogue.get(id))
+        .any(|known| matches!(known.group, 'A'..='C') && known.severity >= Severity::Error)
+}

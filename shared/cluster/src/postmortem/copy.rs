@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use bytes::{Buf as _, Bytes};
+use cli::system::{free_bytes, private_file};
+use containers::docker::{Engine, EngineError};
+use futures_util::StreamExt as _;
+use thiserror::Error;
+use tokio::sync::{mpsc, oneshot};
+
+/// Room that stays free where the copy is kept.
+const SPARE_BYTES: u64 = 64 * 1024 * 1024;
+/// Parts of the stream that wait to be written.
+const WAITING_PARTS: usize = 16;
+
+/// Why a database was not copied.
+#[derive(Debug, Error)]
+pub(super) enum CopyError {
+    /// The engine.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// It is larger than was allowed.
+    #[error("it has {} MiB: `--read-db={}` reads so much", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
+    TooLarge {
+        /// Its size.
+        bytes: u64,
+    },
+    /// There is no room for the copy.
+    #[error("there is no room for a copy of {} MiB in the folder for temporary files", bytes.div_ceil(1 << 20))]
+    NoRoom {
+        /// Its size.
+        bytes: u64,
+    },
+    /// The copy could not be written, or the stream broke off.
+    #[error("the copy failed: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// Copies the file `path` out of a container into a private file without a name: it is gone as soon
+/// as nobody has it open, however this program ends.
+pub(super) async fn copy_file(
+    engine: &Engine,
+    container: &str,
+    path: &str,
+    limit_bytes: u64,
+) -> Result<File, CopyError> {
+    let bytes = engine.archive_stat(container, path).await?.size_bytes;
+    if bytes > limit_bytes {
+        return Err(CopyError::TooLarge { bytes });
+    }
+    let free = free_bytes(&std::env::temp_dir())?;
+    if free.is_some_and(|free| free < bytes.saturating_add(SPARE_BYTES)) {
+        return Err(CopyError::NoRoom { bytes });
+    }
+    let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
+    let (parts, waiting) = mpsc::channel(WAITING_PARTS);
+    let (done, copied) = oneshot::channel();
+    // Unpacking and writing wait for a disk, which must not hold up the other members.
+    std::thread::Builder::new().spawn(move || {
+        let parts = Parts {
+            waiting,
+            part: Bytes::new(),
+        };
+        // Nobody to tell: the deadline has passed.
+        let _ = done.send(unpack(parts, limit_bytes));
+    })?;
+    while let Some(part) = stream.next().await {
+        // The other side ends early only with an error of its own.
+        if parts.send(part?).await.is_err() {
+            break;
+        }
+    }
+    drop(parts);
+    let copied = copied.await;
+    Ok(copied.map_err(|_| io::Error::other("the writing ended early"))??)
+}
+
+/// The first file of a tar.
+fn unpack(parts: Parts, limit_bytes: u64) -> io::Result<File> {
+    let mut archive = tar::Archive::new(parts);
+    for entry in archive.entries()? {
+        let entry = entry?;
+        if entry.header().entry_type().is_file() {
+            let bytes = entry.size();
+            let mut file = nameless_file()?;
+            let written = io::copy(&mut entry.take(limit_bytes), &mut file)?;
+            return if written == bytes {
+                Ok(file)
+            } else {
+                Err(io::ErrorKind::UnexpectedEof.into())
+            };
+        }
+    }
+    Err(io::Error::other("the engine sent no file"))
+}
+
+fn nameless_file() -> io::Result<File> {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+    let name = format!("kubectl-etcd-health-{}-{number}.db", std::process::id());
+    let path = std::env::temp_dir().join(name);
+    let file = private_file()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(&path)?;
+    std::fs::remove_file(&path)?;
+    Ok(file)
+}
+
+/// A stream's parts, read on another thread.
+struct Parts {
+    waiting: mpsc::Receiver<Bytes>,
+    part: Bytes,
+}
+
+impl Read for Parts {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.part.is_empty() {
+            match self.waiting.blocking_recv() {
+                Some(part) => self.part = part,
+                None => return Ok(0),
+            }
+        }
+        let bytes = self.part.len().min(buffer.len());
+        self.part
+            .copy_to_slice(buffer.get_mut(..bytes).unwrap_or_default());
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use db_report::{DbReport, Fault, FilesReport, LostData, Severity, Verdict, printable};
+
+/// Faults that are named; the command tells of all.
+const MAX_FAULTS: usize = 2;
+/// Resources that are named, and objects of each.
+const MAX_RESOURCES: usize = 4;
+const MAX_NAMES: usize = 3;
+
+/// What a whole data dir shows, in sentences for evidence.
+pub(super) fn of_files(report: &FilesReport) -> Vec<String> {
+    let mut found = report.database.as_ref().map(of_database);
+    let wal = report.wal.iter().flat_map(|wal| &wal.faults);
+    let snapshots = report
+        .raft_snapshots
+        .iter()
+        .filter_map(|s| s.fault.as_ref());
+    let faults = wal
+        .chain(snapshots)
+        .chain(&report.faults)
+        .filter(|fault| fault.severity == Severity::Damage)
+        .take(MAX_FAULTS)
+        .map(|fault| {
+            let place = fault.file.iter().cloned();
+            let offset = fault.offset.map(|offset| format!("offset {offset}"));
+            let place: Vec<String> = place.chain(offset).collect();
+            let place = if place.is_empty() {
+                String::new()
+            } else {
+                format!("{}: ", place.join(", "))
+            };
+            printable(&format!("{place}{}", fault.words))
+        });
+    let faults: Vec<String> = faults.collect();
+    if report.verdict == Verdict::Unknown {
+        // The member came back to life meanwhile: pages of two moments say nothing.
+        return Vec::new();
+    }
+    if !faults.is_empty() && report.database.as_ref().is_some_and(is_sound) {
+        found = None;
+    }
+    found.into_iter().flatten().chain(faults).collect()
+}
+
+/// The same for a database alone.
+pub(super) fn of_database(report: &DbReport) -> Vec<String> {
+    if is_sound(report) {
+        return vec![
+            "every page of the database is sound now: look at memory and disk, and at what wrote \
+             the log"
+                .to_owned(),
+        ];
+    }
+    let damages = report
+        .faults
+        .iter()
+        .filter(|fault| fault.severity == Severity::Damage);
+    let mut found: Vec<String> = damages.take(MAX_FAULTS).map(of_fault).collect();
+    found.extend(report.lost.as_ref().and_then(of_lost));
+    found.iter().map(|text| printable(text)).collect()
+}
+
+fn is_sound(report: &DbReport) -> bool {
+    matches!(report.verdict, Verdict::Sound | Verdict::Warning)
+}
+
+fn of_fault(fault: &Fault) -> String {
+    let page = fault.page.map(|page| format!("page {page}, "));
+    let bucket = fault.place.bucket.as_ref();
+    let bucket = bucket.map(|name| format!(", bucket \"{name}\""));
+    format!(
+        "{}offset {}{}: {}",
+        page.unwrap_or_default(),
+        fault.offset,
+        bucket.unwrap_or_default(),
+        fault.words
+    )
+}
+
+fn of_lost(lost: &LostData) -> Option<String> {
+    let resources = lost.resources.iter().take(MAX_RESOURCES).map(|resource| {
+        let names = resource.examples.iter().take(MAX_NAMES);
+        let names: Vec<String> = names
+            .map(|one| match &one.namespace {
+                Some(namespace) => format!("{namespace}/{}", one.name),
+                None => one.name.clone(),
+            })
+            .collect();
+        let more = if resource.objects > names.len() as u64 {
+            ", …"
+        } else {
+            ""
+        };
+        let names = names.join(", ");
+        format!("{} {} ({names}{more})", resource.objects, resource.resource)
+    });
+    let resources: Vec<String> = resources.collect();
+    let more = if lost.resources.len() > MAX_RESOURCES {
+        ", …"
+    } else {
+        ""
+    };
+    (!resources.is_empty()).then(|| {
+        format!(
+            "this file lost the newest state of {}{more}; the other members have it",
+            resources.join(", ")
+        )
+    })
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs;
+use std::path::Path;
+
+use diagnosis::model::{
+    AccessReport, Assessment, EtcdConfig, ListSource, ListedMember, LogTail, MemberId,
+    MemberObservation, OBSERVATION_SCHEMA, Observation, Probe, ProcessKind, ProcessObservation,
+    ProcessState, Via,
+};
+use diagnosis::rules::assess;
+use jiff::Timestamp;
+
+use super::{PostmortemOptions, add_evidence};
+
+const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23\n\
+    panic: freepages: failed to get all reachable pages (page 5: multiple references)\n\n\
+    goroutine 99 [running]:\n";
+
+/// One member of this machine that ended with this log.
+fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
+    let identity = db_report::wal_identity(&data_dir.join("member/wal"));
+    let member = ListedMember {
+        id: MemberId(identity.map_or(7, |identity| identity.member_id)),
+        name: "etcd-n1".to_owned(),
+        peer_urls: vec!["https://10.0.0.1:2380".to_owned()],
+        client_urls: vec!["https://10.0.0.1:2379".to_owned()],
+        is_learner: false,
+    };
+    let data_dir = format!("--data-dir={}", data_dir.display());
+    let process = ProcessObservation {
+        kind: ProcessKind::LocalProcess,
+        name: "etcd".to_owned(),
+        id: None,
+        seen_on: "this machine".to_owned(),
+        node: None,
+        image: None,
+        state,
+        state_text: "failed".to_owned(),
+        exit_code: Some(2),
+        oom_killed: false,
+        restart_count: None,
+        started_at: None,
+        finished_at: None,
+        error: None,
+        restart_policy: None,
+        config: EtcdConfig::from_command(["etcd", "--name=etcd-n1", &data_dir], []),
+        log: Probe::answered(
+            LogTail {
+                source: "journalctl --unit etcd".to_owned(),
+                lines: log.lines().map(str::to_owned).collect(),
+            },
+            std::time::Duration::ZERO,
+        ),
+        pod: None,
+    };
+    assess(Observation {
+        schema: OBSERVATION_SCHEMA.to_owned(),
+        taken_at: Timestamp::now(),
+        access: AccessReport {
+            via: Via::Local,
+            source: "this machine".to_owned(),
+            flags: Vec::new(),
+            from_cache: None,
+            notes: Vec::new(),
+            without_process: Vec::new(),
+        },
+        cluster_id: None,
+        list_source: ListSource::Configuration,
+        members: vec![MemberObservation {
+            label: member.name.clone(),
+            listed: Some(member),
+            process: Some(process),
+            ..MemberObservation::default()
+        }],
+        hash_revision: None,
+        kubernetes: None,
+        manifest_folders: Vec::new(),
+    })
+}
+
+/// A data dir with the database of a fixture, changed.
+fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
+    let member = dir.path().join("member");
+    fs::create_dir_all(member.join("snap")).unwrap();
+    fs::create_dir_all(member.join("wal")).unwrap();
+    let mut bytes = fs::read(fixtures.join("etcd-3.4.23-db")).unwrap();
+    change(&mut bytes);
+    fs::write(member.join("snap/db"), bytes).unwrap();
+    let wal = "0000000000000000-0000000000000000.wal";
+    fs::copy(fixtures.join(wal), member.join("wal").join(wal)).unwrap();
+    dir
+}
+
+/// All evidence after the files were read.
+fn evidence(mut assessment: Assessment) -> Vec<String> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(add_evidence(&mut assessment, &PostmortemOptions::default()));
+    let findings = assessment.findings.iter();
+    findings
+        .flat_map(|finding| &finding.evidence)
+        .map(|one| format!("{} ({})", one.text, one.source))
+        .collect()
+}
+
+#[test]
+fn the_broken_page_of_a_dead_member_stands_beside_its_last_words() {
+    // The leaf of the bucket `key`: the one with the most elements.
+    let mut page = 0;
+    let dir = data_dir(|bytes| {
+        let leaves = (2..bytes.len() / 4096).filter(|page| bytes[page * 4096 + 8] == 2);
+        page = leaves.max_by_key(|page| bytes[page * 4096 + 10]).unwrap();
+        bytes[page * 4096 + 8] = 0x40;
+    });
+    let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
+    assert!(found.contains("multiple references"), "{found}");
+    let command = format!("(kubectl etcd-health db {})", dir.path().display());
+    assert!(found.contains(&command), "{found}");
+    assert!(found.contains(&format!("page {page}, offset {}", page * 4096)));
+    assert!(found.contains("lost the newest state of"), "{found}");
+    assert!(found.contains(" pods ("), "{found}");
+}
+
+#[test]
+fn sound_files_are_said_to_be_so() {
+    let dir = data_dir(|_| ());
+    let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
+    assert!(
+        found.contains("every page of the database is sound"),
+        "{found}"
+    );
+}
+
+#[test]
+fn files_that_nobody_blames_are_left_alone() {
+    let dir = data_dir(|bytes| bytes.truncate(5000));
+    let log = LOG.replace("panic: freepages", "etcdmain: something");
+    let log = log.replace("multiple references", "else");
+    let read = |state, log: &str| {
+        let found = evidence(assessment(dir.path(), state, log)).join("\n");
+        found.contains("kubectl etcd-health db")
+    };
+    assert!(read(ProcessState::Exited, LOG));
+    assert!(!read(ProcessState::Exited, &log));
+    assert!(!read(ProcessState::Paused, LOG));
+}

@@ -1,0 +1,450 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::RecreateError;
+use super::life::{Life, has_policy, id_of, if_there, life};
+use super::names::{
+    AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, parse_in_flight, parse_next,
+    time_of,
+};
+use super::plan::restarts;
+use super::put_back::put_back;
+use super::retry::patiently;
+use crate::docker::{Engine, EngineError, ListFilter};
+
+/// What an earlier run left of its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Leftover {
+    /// It broke off in the middle: this is the old container.
+    InFlight(InFlight),
+    /// It had only created the new container, which never ran.
+    Unused(Next),
+}
+
+impl Leftover {
+    /// When the run began, and the machine that began it.
+    pub fn begun(&self) -> (&str, &str) {
+        match self {
+            Self::InFlight(old) => (&old.time, &old.by),
+            Self::Unused(next) => (&next.time, &next.by),
+        }
+    }
+}
+
+/// How the work of a run that broke off is brought to its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// Nothing has served since: the old container goes back to its place.
+    Back,
+    /// Another one serves: it stays, and the old one is kept as after any run.
+    Forward,
+}
+
+/// What earlier runs left for the container `name`.
+pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, EngineError> {
+    Ok(left_for(&every_container(engine).await?, name))
+}
+
+async fn every_container(engine: &Engine) -> Result<Vec<Value>, EngineError> {
+    let filter = ListFilter {
+        all: true,
+        ..ListFilter::default()
+    };
+    engine.list_containers(&filter).await
+}
+
+fn left_for(list: &[Value], name: &str) -> Vec<Leftover> {
+    let mut found = Vec::new();
+    for (own, state) in list.iter().flat_map(names_of) {
+        if let Some(old) = parse_in_flight(own).filter(|old| old.name == name) {
+            found.push(Leftover::InFlight(old));
+        } else if state == "created"
+            && let Some(next) = parse_next(own).filter(|next| next.name == name)
+        {
+            found.push(Leftover::Unused(next));
+        }
+    }
+    // The old one goes back first: putting it back removes the new one under any name.
+    found.sort_by_key(|one| matches!(one, Leftover::Unused(_)));
+    found
+}
+
+/// The names of a listed container, each with its state.
+fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let state = container.get("State").and_then(Value::as_str);
+    let names = container.get("Names").and_then(Value::as_array);
+    let names = names.into_iter().flatten().filter_map(Value::as_str);
+    names.map(move |name| (name.trim_start_matches('/'), state.unwrap_or_default()))
+}
+
+/// What an engine made late for a run of this machine that was killed: it never ran and nobody needs
+/// it. What another machine began is that machine's.
+pub(super) async fn sweep(engine: &Engine, done: &InFlight) {
+    let Ok(list) = every_container(engine).await else {
+        return;
+    };
+    for name in made_late(&list, done) {
+        // The next run tries it again.
+        let _ = engine.remove_container(&name, false, false).await;
+    }
+}
+
+fn made_late(list: &[Value], done: &InFlight) -> Vec<String> {
+    let is_ours = |name: &str, by: &str| name == done.name && by == done.by;
+    let is_late = |own: &str| {
+        parse_next(own).is_some_and(|next| is_ours(&next.name, &next.by))
+            || parse_in_flight(own)
+                .is_some_and(|old| old.policy == AUTO_REMOVE && is_ours(&old.name, &old.by))
+    };
+    let names = list.iter().flat_map(names_of);
+    names
+        .filter(|(own, state)| *state == "created" && is_late(own))
+        .map(|(own, _)| own.to_owned())
+        .collect()
+}
+
+/// The containers that a run had to do with, as they are now.
+#[derive(Debug, Default)]
+struct Seen {
+    /// The old one under the name of its flight; with `--rm` its copy.
+    old: Option<Value>,
+    /// The new one, whatever it is called.
+    new: Option<Value>,
+    /// Whatever has the old one's own name.
+    holder: Option<Value>,
+}
+
+/// Why only a person can tell which container goes on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    /// The old one and another one run.
+    BothRun,
+    /// What has the name now is down, or was made by somebody else.
+    Down,
+    /// Somebody has started the copy of a container with `--rm`.
+    CopyRan,
+}
+
+/// How a run that broke off is to be ended. Refuses where only a person can tell.
+pub async fn ending(engine: &Engine, old: &InFlight) -> Result<Ending, RecreateError> {
+    let in_flight = in_flight_name(old);
+    let seen = Seen {
+        old: if_there(engine.inspect_container(&in_flight).await)?,
+        new: if_there(engine.inspect_container(&old.new_id).await)?,
+        holder: if_there(engine.inspect_named(&old.name).await)?,
+    };
+    judge(old, &seen).map_err(|doubt| refusal(old, doubt))
+}
+
+/// The name alone says only how far the run had come: what has served since is seen from the world.
+fn judge(old: &InFlight, seen: &Seen) -> Result<Ending, Doubt> {
+    let auto_remove = old.policy == AUTO_REMOVE;
+    let runs = |one: Option<&Value>| one.is_some_and(|one| life(one) == Life::Runs);
+    let copy = seen.old.as_ref().filter(|_| auto_remove);
+    if copy.is_some_and(|copy| life(copy) != Life::Unused) {
+        return Err(Doubt::CopyRan);
+    }
+    let is_new = |one: &Value| id_of(one).starts_with(&old.new_id);
+    // The copy was made while the old one still had its place.
+    let is_old = |one: &Value| copy.is_some_and(|copy| made_at(one) < made_at(copy));
+    let holder = seen.holder.as_ref();
+    let holder = holder.filter(|holder| is_new(holder) || !is_old(holder));
+    if runs(seen.new.as_ref()) || runs(holder) {
+        return if runs(seen.old.as_ref()) {
+            Err(Doubt::BothRun)
+        } else {
+            Ok(Ending::Forward)
+        };
+    }
+    match holder {
+        None => Ok(Ending::Back),
+        // The new one, or an attempt to put one with `--rm` back.
+        Some(one) if life(one) == Life::Unused && (auto_remove || is_new(one)) => Ok(Ending::Back),
+        Some(_) => Err(Doubt::Down),
+    }
+}
+
+fn made_at(container: &Value) -> Option<Timestamp> {
+    container.get("Created")?.as_str()?.parse().ok()
+}
+
+fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
+    let name = old.name.clone();
+    let (aside, kept) = (in_flight_name(old), kept_name(&old.name, &old.time));
+    let (why, hint) = match doubt {
+        Doubt::BothRun => (
+            format!(
+                "an earlier run broke off, and both the old container, \"{aside}\", and another one in its place run"
+            ),
+            format!(
+                "to go on with the new one: `docker stop {aside}`; to go back to the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
+            ),
+        ),
+        Doubt::Down => (
+            format!(
+                "an earlier run broke off, and the container that is called \"{name}\" now does not run: whether it goes on or the old one, \"{aside}\", only you can tell"
+            ),
+            format!(
+                "to go on with \"{name}\": `docker start {name}`; to go back to the old one: `docker rename {name} {name}-aside`; then run this again"
+            ),
+        ),
+        Doubt::CopyRan => (
+            format!(
+                "an earlier run broke off, and somebody has started the copy that it had made of the old container, \"{aside}\""
+            ),
+            format!(
+                "to go on with the copy, `docker rename {aside} {name}`, or else `docker rename {aside} {kept}`; then run this again"
+            ),
+        ),
+    };
+    RecreateError::Unfit { name, why, hint }
+}
+
+/// Ends what earlier runs left; nothing to do is no error. A container that has run is never removed.
+pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), RecreateError> {
+    for leftover in leftovers {
+        match leftover {
+            Leftover::InFlight(old) => match ending(engine, old).await? {
+                Ending::Back => put_back(engine, old, None).await?,
+                Ending::Forward => patiently(async || go_forward(engine, old).await).await?,
+            },
+            Leftover::Unused(next) => {
+                let removed = engine
+                    .remove_container(&next_name(next), false, false)
+                    .await;
+                if_there(removed)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What the run had not come to yet: the restart policies, and the old one's name.
+async fn go_forward(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+    let new = if_there(engine.inspect_container(&old.new_id).await)?;
+    if old.policy != AUTO_REMOVE
+        && restarts(&old.policy)
+        && new.is_some_and(|new| life(&new) == Life::Runs && has_policy(&new, "no", 0))
+    {
+        engine
+            .set_restart_policy(&old.new_id, &old.policy, old.retries)
+            .await?;
+    }
+    let in_flight = in_flight_name(old);
+    let Some(aside) = if_there(engine.inspect_container(&in_flight).await)? else {
+        return Ok(());
+    };
+    if !has_policy(&aside, "no", 0) {
+        engine.set_restart_policy(&in_flight, "no", 0).await?;
+    }
+    let kept = kept_name(&old.name, &old.time);
+    engine.rename_container(&in_flight, &kept).await
+}
+
+/// Between the time in a kept container's name and the moment in which it was stopped, one that
+/// crashes again and again may still begin a life; and the clocks of two machines differ.
+const MARGIN: Duration = Duration::from_secs(60);
+
+/// Whether a kept container was started again after it had been put aside at `time`, as its name
+/// says: then somebody has gone back to it.
+pub fn ran_since(container: &Value, time: &str) -> bool {
+    let started = container.pointer("/State/StartedAt");
+    let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);
+    match (started, time_of(time)) {
+        (Some(Ok(started)), Some(time)) => started > time + MARGIN,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const NEW: &str = "0123456789ab";
+
+    fn in_flight(policy: &str) -> InFlight {
+        InFlight {
+            name: "web".to_owned(),
+            time: "20261122T100000Z".to_owned(),
+            policy: policy.to_owned(),
+            retries: 0,
+            up: true,
+            new_id: NEW.to_owned(),
+            by: "89abcdef".to_owned(),
+        }
+    }
+
+    fn one(id: &str, status: &str, minute: u8) -> Option<Value> {
+        let state = json!({ "Status": status, "Running": status == "running" });
+        let created = format!("2026-11-22T10:{minute:02}:00.1Z");
+        Some(json!({ "Id": format!("{id}cdef"), "Created": created, "State": state }))
+    }
+
+    #[test]
+    fn what_has_served_since_stays() {
+        const OLD: &str = "aaaaaaaaaaaa";
+        const OTHER: &str = "bbbbbbbbbbbb";
+        let always = in_flight("always");
+        for (old, new, holder, ending) in [
+            // Killed before the new one ran.
+            (
+                one(OLD, "running", 0),
+                one(NEW, "created", 1),
+                None,
+                Ok(Ending::Back),
+            ),
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "created", 1),
+                one(NEW, "created", 1),
+                Ok(Ending::Back),
+            ),
+            (one(OLD, "exited", 0), None, None, Ok(Ending::Back)),
+            // Killed after that: it may have served for weeks.
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "running", 1),
+                one(NEW, "running", 1),
+                Ok(Ending::Forward),
+            ),
+            // With another name for the new one.
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "running", 1),
+                None,
+                Ok(Ending::Forward),
+            ),
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "exited", 1),
+                one(NEW, "exited", 1),
+                Err(Doubt::Down),
+            ),
+            // Set aside by hand.
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "exited", 1),
+                None,
+                Ok(Ending::Back),
+            ),
+            (
+                one(OLD, "running", 0),
+                one(NEW, "running", 1),
+                one(NEW, "running", 1),
+                Err(Doubt::BothRun),
+            ),
+            // Somebody has made another one by hand.
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "created", 1),
+                one(OTHER, "running", 2),
+                Ok(Ending::Forward),
+            ),
+            (
+                one(OLD, "exited", 0),
+                one(NEW, "created", 1),
+                one(OTHER, "created", 2),
+                Err(Doubt::Down),
+            ),
+        ] {
+            let seen = Seen { old, new, holder };
+            assert_eq!(judge(&always, &seen), ending, "{seen:?}");
+        }
+        let vanishing = in_flight(AUTO_REMOVE);
+        for (old, new, holder, ending) in [
+            // The old one itself, still in its place beside its copy.
+            (
+                one(OLD, "created", 2),
+                one(NEW, "created", 1),
+                one(OTHER, "running", 0),
+                Ok(Ending::Back),
+            ),
+            (one(OLD, "created", 2), None, None, Ok(Ending::Back)),
+            // An attempt to put it back was killed.
+            (
+                one(OLD, "created", 2),
+                None,
+                one(OTHER, "created", 3),
+                Ok(Ending::Back),
+            ),
+            (
+                one(OLD, "created", 2),
+                one(NEW, "created", 1),
+                one(NEW, "created", 1),
+                Ok(Ending::Back),
+            ),
+            (
+                one(OLD, "created", 2),
+                one(NEW, "running", 1),
+                one(NEW, "running", 1),
+                Ok(Ending::Forward),
+            ),
+            (one(OLD, "exited", 2), None, None, Err(Doubt::CopyRan)),
+        ] {
+            let seen = Seen { old, new, holder };
+            assert_eq!(judge(&vanishing, &seen), ending, "{seen:?}");
+        }
+    }
+
+    #[test]
+    fn a_doubt_is_a_refusal_that_names_both_ways() {
+        use base::error::{Explain as _, Kind};
+        let error = refusal(&in_flight("no"), Doubt::Down);
+        assert_eq!(error.kind(), Kind::Refused);
+        let hint = error.hint().unwrap_or_default();
+        // Not by a new name for the old one: that has the restart policy which the new one is to get.
+        let (forward, back) = ("`docker start web`", "`docker rename web web-aside`");
+        assert!(hint.contains(forward) && hint.contains(back), "{hint}");
+    }
+
+    #[test]
+    fn only_what_never_ran_and_is_ours_is_swept() {
+        let named =
+            |name: &str, state: &str| json!({ "Names": [format!("/{name}")], "State": state });
+        let list = [
+            named("web", "running"),
+            named("web-next-20261122T100000Z.89abcdef", "created"),
+            named("web-next-20261122T100001Z.89abcdef", "exited"),
+            named("web-next-20261122T100002Z.00000000", "created"),
+            named("web-next-20261122T100003Z", "created"),
+            named(
+                "web-before-20261122T100000Z.rm.0.up.0123456789ab.89abcdef",
+                "created",
+            ),
+            named(
+                "web-before-20261122T100000Z.no.0.up.0123456789ab.89abcdef",
+                "created",
+            ),
+        ];
+        assert_eq!(
+            made_late(&list, &in_flight("no")),
+            [
+                "web-next-20261122T100000Z.89abcdef",
+                "web-before-20261122T100000Z.rm.0.up.0123456789ab.89abcdef"
+            ]
+        );
+        let left = left_for(&list, "web");
+        let unused = left.iter().filter(|one| matches!(one, Leftover::Unused(_)));
+        assert_eq!((left.len(), unused.count()), (4, 2), "{left:?}");
+        assert!(left_for(&list, "we").is_empty());
+    }
+
+    #[test]
+    fn one_that_was_started_again_is_known() {
+        let since = |started: &str| {
+            ran_since(
+                &json!({ "State": { "StartedAt": started } }),
+                "20261122T100000Z",
+            )
+        };
+        assert!(since("2026-11-23T08:00:00.5Z"));
+        assert!(!since("2026-11-22T10:00:05.5Z") && !since("2026-10-01T00:00:00Z"));
+        assert!(!since("0001-01-01T00:00:00Z"));
+    }
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a person gets to see of etcd's files: the report as text and JSON, the next command, hints,
+//! progress. The crate `etcd-files` reads them; its names stand here too.
+
+mod exit;
+mod json;
+mod next;
+mod printable;
+mod progress;
+mod text;
+
+pub use etcd_files::{
+    Alarm, AlarmKind, BboltAge, BucketUse, CheckOptions, ConfState, DbError, DbReport,
+    EntryPosition, EtcdText, Fault, FaultKind, FileFault, FileFaultKind, FileSource, FilesKind,
+    FilesReport, HardState, HashKv, HashOutcome, HashWish, HeldState, Identity, InspectOptions,
+    KeyContent, LostData, LostResource, Member, Meta, MetaFault, MetaPage, OlderState, Part, Place,
+    PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity, Sizes, SnapshotError,
+    SnapshotSum, SnapshotVerifier, Source, Step, Trailer, Verdict, WalIdentity, WalIdentityError,
+    WalReport, check_file, check_source, check_wal, inspect, inspect_bytes, segment_name,
+    wal_identity, wal_identity_of,
+};
+pub use exit::exit_code;
+pub use json::render_json;
+pub use next::next_steps;
+pub use printable::printable;
+pub use progress::follow;
+pub use text::render;

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Our reading of etcd's files against what etcd itself says about them: databases of many
+//! shapes that etcd made, and the same files damaged on purpose.
+
+#![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
+
+mod agreement;
+mod damage;
+mod etcd;
+mod http;
+mod logs;
+mod matrix;
+mod pages;
+mod raised;
+mod shapes;
+#[allow(dead_code, reason = "the reader's own tests use more of it")]
+#[path = "../../../etcd-files/tests/pages/writer.rs"]
+mod writer;

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a person gets of any file: a report that renders, steers no terminal, calls nothing sound
+//! that has a damage, and names the right next step.
+
+#![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
+
+mod corpus;
+mod fuzzed;
+#[allow(dead_code, reason = "the reader's own tests use more of it")]
+#[path = "../../../etcd-files/tests/pages/member.rs"]
+mod member;
+mod next;
+mod printable;
+#[allow(dead_code, reason = "the reader's own tests use more of it")]
+#[path = "../../../etcd-files/tests/pages/writer.rs"]
+mod writer;

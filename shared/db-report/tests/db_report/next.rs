@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The next step that a report names.
+
+use std::fs;
+use std::path::Path;
+
+use db_report::{InspectOptions, Part, Progress, inspect, next_steps};
+use sha2::{Digest as _, Sha256};
+
+use crate::member::{Member, database_at};
+use crate::writer::{database, key_value, revision};
+
+fn steps(path: &Path) -> String {
+    let report = inspect(path, &InspectOptions::default(), &|_| ()).unwrap();
+    next_steps(&report).join("\n")
+}
+
+#[test]
+fn a_sound_log_is_said_to_end_where_only_the_others_know_more() {
+    let mut member = Member::new(18);
+    member.segment(0, (1, 20), None);
+    let steps = steps(member.path());
+    assert!(steps.contains("the log ends at entry 20"), "{steps}");
+    assert!(steps.contains("`kubectl etcd-health -o wide`"), "{steps}");
+}
+
+#[test]
+fn a_log_that_is_not_there_may_be_elsewhere() {
+    assert!(steps(Member::new(18).path()).contains("--wal-dir DIR"));
+}
+
+#[test]
+fn segments_that_nobody_needs_can_be_moved_aside() {
+    let mut member = Member::new(18);
+    let (old, starts) = member.segment(0, (1, 10), None);
+    member.segment(1, (11, 20), Some(15));
+    member.raft_snapshot(15);
+    let mut bytes = fs::read(&old).unwrap();
+    bytes[starts[5] + 30] ^= 1;
+    fs::write(&old, bytes).unwrap();
+    let steps = steps(member.path());
+    let first = "before \"0000000000000001-000000000000000b.wal\" out of the log's folder";
+    assert!(steps.contains(first), "{steps}");
+    assert!(
+        !steps.contains("acknowledged entries may be missing"),
+        "{steps}"
+    );
+}
+
+#[test]
+fn of_files_that_change_nothing_else_is_said() {
+    let mut member = Member::new(18);
+    let (path, _) = member.segment(0, (1, 20), None);
+    let report = inspect(member.path(), &InspectOptions::default(), &|progress| {
+        if matches!(
+            progress,
+            Progress::Begins {
+                part: Part::Log,
+                ..
+            }
+        ) {
+            let mut bytes = fs::read(&path).unwrap();
+            bytes.push(0);
+            fs::write(&path, bytes).unwrap();
+        }
+    });
+    let steps = next_steps(&report.unwrap());
+    assert_eq!(steps.len(), 1, "{steps:?}");
+    assert!(steps[0].contains("an etcd is running"), "{steps:?}");
+}
+
+/// A database of Kubernetes at this version of etcd.
+fn of_version(version: &str) -> Vec<u8> {
+    let key = b"/registry/pods/default/a";
+    let record = (revision(2, 0, false), key_value(key, 2, b"1"));
+    let index = 7u64.to_be_bytes().to_vec();
+    database(&[
+        (
+            "cluster",
+            vec![(b"clusterVersion".to_vec(), version.into())],
+        ),
+        ("key", vec![record]),
+        ("meta", vec![(b"consistent_index".to_vec(), index)]),
+    ])
+}
+
+#[test]
+fn the_command_that_restores_is_the_one_of_the_cluster_s_release() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("snapshot.db");
+    for (version, command) in [
+        ("3.4.0", "`etcdctl snapshot restore FILE --data-dir NEW`"),
+        ("3.5.0", "`etcdutl snapshot restore FILE --data-dir NEW`"),
+        ("3.6.0", "`etcdutl snapshot restore FILE --data-dir NEW`"),
+    ] {
+        let mut bytes = of_version(version);
+        let hash = Sha256::digest(&bytes);
+        bytes.extend(hash);
+        fs::write(&path, bytes).unwrap();
+        let steps = steps(&path);
+        assert!(steps.contains(command), "{steps}");
+        assert!(steps.contains("--bump-revision"), "{steps}");
+    }
+}
+
+#[test]
+fn a_snapshot_without_its_end_is_not_taken_for_a_member_s_file_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, is_said) in [("snapshot.db", true), ("db", false)] {
+        let path = dir.path().join(name);
+        fs::write(&path, &database_at(18)[..3 * 4096]).unwrap();
+        let steps = steps(&path);
+        let says = "if this was saved as a snapshot";
+        assert_eq!(steps.contains(says), is_said, "{steps}");
+        assert!(steps.contains("(`etcdctl` up to 3.4)"), "{steps}");
+    }
+}

@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The decision model: from an observation of a cluster to findings and advice, without I/O.
+
+pub mod explain;
+pub mod model;
+pub mod rules;
+// Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.
+#[doc(hidden)]
+pub mod testing;

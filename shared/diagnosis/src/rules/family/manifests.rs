@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use etcd_logs::shown_setting;
+
+use crate::model::{EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject};
+use crate::rules::commands::word;
+use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+
+/// The kubelet's manifest folder, where it could be read on the node.
+pub const FAMILY: Family = Family {
+    name: "manifests",
+    rules: &[EXTRA, BROKEN, DIFFERS],
+    check,
+};
+
+const EXTRA: Rule = Rule {
+    id: "manifest-extra",
+    title: "the kubelet's folder holds a second etcd manifest",
+    severity: Severity::Warning,
+    rank: rank::CAUSE + 8,
+    condition: "more than one file of the static pod folder defines an etcd pod",
+    authority: "Kubernetes (kubelet reads every file that does not begin with a dot)",
+    meaning: "A copy such as etcd.yaml.backup is a manifest like any other: the kubelet runs it, \
+              beside the true one or in its stead, with whatever settings it has.",
+    remedy: "Move the copy out of that folder; never rename inside it.",
+    reference: "https://github.com/kubernetes/kubeadm/issues/2823",
+};
+const BROKEN: Rule = Rule {
+    id: "manifest-unreadable",
+    title: "the etcd manifest cannot be read as a pod",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 8,
+    condition: "a file of the static pod folder is named after etcd and is no pod",
+    authority: "Kubernetes (kubelet)",
+    meaning: "The kubelet skips it: once the running pod ends, nothing starts etcd again.",
+    remedy: "Mend the file beside the folder, then move it in.",
+    reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
+};
+const DIFFERS: Rule = Rule {
+    id: "manifest-not-applied",
+    title: "the etcd manifest on the node is not what runs",
+    severity: Severity::Warning,
+    rank: rank::OWN,
+    condition: "a flag of the manifest differs from the pod's",
+    authority: "kubectl-etcd",
+    meaning: "The file was changed and the kubelet has not taken it up: it does not run, has \
+              rejected the new pod, or another file of the folder wins.",
+    remedy: "Look at the kubelet of that node.",
+    reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
+};
+
+fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
+    for folder in &input.observation.manifest_folders {
+        let member = member_of(input, folder);
+        let subject = member.map_or_else(
+            || Subject::Node {
+                name: folder
+                    .node
+                    .clone()
+                    .unwrap_or_else(|| "this node".to_owned()),
+            },
+            MemberView::subject,
+        );
+        // Beside a member that does its work this stands for itself, and explains nothing else of it.
+        let of_well = member.is_some_and(|member| member.health.is_healthy());
+        // kops has etcd-manager in the files that are named after etcd.
+        let broken = broken(folder, &subject).into_iter();
+        let broken = broken.filter(|_| input.maker() != "kops");
+        let found = extra(input, folder, subject.clone()).into_iter();
+        findings.extend(found.chain(broken).map(|finding| {
+            let rank = if of_well { rank::OWN } else { finding.rank };
+            Finding { rank, ..finding }
+        }));
+        findings.extend(member.and_then(|member| differs(folder, member)));
+    }
+}
+
+/// The member that the folder's etcd is: by node, else by the name in the manifest.
+fn member_of<'a, 'b>(
+    input: &'b RuleInput<'a>,
+    folder: &ManifestFolder,
+) -> Option<&'b MemberView<'a>> {
+    let by_node = input.members.iter().find(|member| {
+        let node = member.seen.node.as_ref();
+        folder.node.is_some() && node.map(|node| &node.name) == folder.node.as_ref()
+    });
+    by_node.or_else(|| {
+        let names: Vec<&str> = folder
+            .files
+            .iter()
+            .filter_map(|file| file.config.as_ref()?.get("name"))
+            .collect();
+        input
+            .members
+            .iter()
+            .find(|member| names.contains(&member.seen.label.as_str()))
+    })
+}
+
+/// Whether two manifests cannot both be meant: etcd for the API server's events has data and ports of its
+/// own.
+fn are_in_each_others_way(one: &ManifestFile, other: &ManifestFile) -> bool {
+    let (Some(one), Some(other)) = (&one.config, &other.config) else {
+        return false;
+    };
+    let share = |flag: &str, default: &str| {
+        let ports = |config: &EtcdConfig| -> Vec<String> {
+            let urls = config.get(flag).unwrap_or(default);
+            let urls = urls.split(',').filter_map(|url| url.rsplit_once(':'));
+            urls.map(|(_, port)| port.to_owned()).collect()
+        };
+        let others = ports(other);
+        ports(one).iter().any(|port| others.contains(port))
+    };
+    let have_one_folder =
+        one.get("data-dir").is_some() && one.get("data-dir") == other.get("data-dir");
+    have_one_folder
+        || share("listen-client-urls", "http://localhost:2379")
+        || share("listen-peer-urls", "http://localhost:2380")
+}
+
+fn extra(input: &RuleInput<'_>, folder: &ManifestFolder, subject: Subject) -> Option<Finding> {
+    let etcds = || folder.files.iter().filter(|file| file.config.is_some());
+    let names: Vec<&str> = etcds()
+        .filter(|file| {
+            etcds().any(|other| other.name != file.name && are_in_each_others_way(file, other))
+        })
+        .map(|file| file.name.as_str())
+        .collect();
+    if names.len() < 2 {
+        return None;
+    }
+    let path = folder.path.trim_end_matches('/');
+    let above = path.rsplit_once('/').map_or("", |(above, _)| above);
+    let true_one = "etcd.yaml";
+    if !names.contains(&true_one) {
+        let cause = "the kubelet runs each of them, and no name tells the true one";
+        return Some(
+            EXTRA
+                .finding(subject, cause)
+                .shown_by(&folder.path, names.join(", "))
+                .remedied(
+                    "Find out which one belongs there, and move the others out of that folder; never \
+                     rename inside it.",
+                ),
+        );
+    }
+    let copies: Vec<&str> = names.iter().copied().filter(|n| *n != true_one).collect();
+    let out = |name: &&str| {
+        let file = word(&format!("{path}/{name}"));
+        let command = format!("mv --no-clobber {file} {}", word(&format!("{above}/")));
+        input.commands().on_node(folder.node.as_deref(), &command)
+    };
+    Some(
+        EXTRA
+            .finding(
+                subject,
+                format!(
+                    "{} is run by the kubelet like the true manifest",
+                    copies.join(", ")
+                ),
+            )
+            .shown_by(&folder.path, names.join(", "))
+            .with_commands(copies.iter().map(out)),
+    )
+}
+
+fn broken(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
+    let unreadable = |file: &ManifestFile| {
+        let problem = file.problem.as_ref()?;
+        let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
+        Some(
+            BROKEN
+                .finding(subject.clone(), "the kubelet cannot make a pod of it")
+                .shown_by(path, problem),
+        )
+    };
+    folder.files.iter().filter_map(unreadable).collect()
+}
+
+/// Whether the kubelet made a variable for a Service called etcd (`ETCD_SERVICE_HOST`, `ETCD_PORT_…`),
+/// which is no setting.
+fn is_of_a_service(name: &str) -> bool {
+    name == "port" || name.starts_with("port-") || name.starts_with("service-")
+}
+
+fn differs(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> {
+    let process = member.seen.process.as_ref()?;
+    let file = folder.files.iter().find(|file| file.name == "etcd.yaml")?;
+    let (written, runs) = (file.config.as_ref()?, &process.config);
+    if runs == &EtcdConfig::default() {
+        return None;
+    }
+    let mut names: Vec<&String> = written.flags.keys().chain(runs.flags.keys()).collect();
+    names.sort_unstable();
+    names.dedup();
+    let changed: Vec<String> = names
+        .into_iter()
+        .filter(|name| written.get(name) != runs.get(name) && !is_of_a_service(name))
+        .map(|name| {
+            let shown = |config: &EtcdConfig| {
+                let value = config.get(name);
+                value.map_or_else(|| "nothing".to_owned(), |value| shown_setting(name, value))
+            };
+            let (written, runs) = (shown(written), shown(runs));
+            format!("--{name}: {written} in the file, {runs} in the pod")
+        })
+        .collect();
+    if changed.is_empty() {
+        return None;
+    }
+    let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
+    Some(
+        DIFFERS
+            .finding(member.subject(), "the kubelet has not taken the file up")
+            .shown_by(path, changed.join("; ")),
+    )
+}

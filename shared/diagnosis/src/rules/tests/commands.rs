@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Remedies as they are pasted: with the access in use, and right for whatever runs the member.
+
+use crate::model::{
+    EtcdPlace, Finding, KubernetesObservation, MemberObservation, Observation, Probe,
+    ProbeErrorKind, ProcessKind, ProcessState, Via,
+};
+use crate::rules::Commands;
+use crate::testing::*;
+
+fn with_flags(flags: &[&str]) -> Observation {
+    let mut observation = cluster(3);
+    observation.access.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    observation
+}
+
+/// Etcd in the pods of this maker.
+fn in_pods(observation: &mut Observation, source: &str) {
+    for member in &mut observation.members {
+        let process = member.process.as_mut().unwrap();
+        process.kind = ProcessKind::Pod;
+        process.name = format!("kube-system/{}", member.label);
+    }
+    observation.kubernetes = Some(KubernetesObservation {
+        etcd: Some(EtcdPlace {
+            source: source.to_owned(),
+            what: "pods".to_owned(),
+            static_pods: true,
+        }),
+        ..KubernetesObservation::default()
+    });
+}
+
+fn large_and_empty(member: &mut MemberObservation) {
+    if let Probe::Answered { value, .. } = &mut member.status {
+        value.db_size_bytes = 300 << 20;
+    }
+}
+
+/// The commands of the only finding.
+fn commands(observation: Observation) -> Vec<String> {
+    let mut found = findings(observation);
+    assert_eq!(found.len(), 1, "{found:?}");
+    found.remove(0).remedy.commands
+}
+
+const KUBE: &[&str] = &[
+    "--kubeconfig /me/prod",
+    "--context prod",
+    "--namespace etcd",
+    "--kube-user admin",
+    "--kube-insecure-skip-tls-verify",
+    "--cacert /pki/ca.pem",
+];
+const OF_KUBE: &str =
+    "kubectl --kubeconfig /me/prod --context prod --user admin --insecure-skip-tls-verify";
+
+#[test]
+fn kubectl_speaks_to_the_cluster_in_use() {
+    let mut observation = with_flags(KUBE);
+    in_pods(&mut observation, "kubeadm");
+    let flags = &mut at(&mut observation, 2)
+        .process
+        .as_mut()
+        .unwrap()
+        .config
+        .flags;
+    for (name, file) in [
+        ("trusted-ca-file", "ca.crt"),
+        ("cert-file", "server.crt"),
+        ("key-file", "server.key"),
+    ] {
+        flags.insert(name.to_owned(), format!("/pki/{file}"));
+    }
+    large_and_empty(at(&mut observation, 2));
+    assert_eq!(
+        commands(observation.clone()),
+        [format!(
+            "{OF_KUBE} exec --namespace kube-system etcd-n2 -- etcdctl --cacert=/pki/ca.crt \
+             --cert=/pki/server.crt --key=/pki/server.key defrag"
+        )]
+    );
+    let member = at(&mut observation, 2);
+    silence(member, ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = ProcessState::Restarting;
+    // Of a dead container kubectl shows the last life; there may be none before it.
+    assert_eq!(
+        commands(observation)[0],
+        format!("{OF_KUBE} logs --namespace kube-system etcd-n2 --tail 100")
+    );
+}
+
+#[test]
+fn a_docker_context_is_named_for_it_has_the_certificates() {
+    let mut observation = with_flags(&["--docker-context prod"]);
+    large_and_empty(at(&mut observation, 2));
+    assert_eq!(
+        commands(observation),
+        ["docker --context prod exec --env ETCDCTL_API=3 etcd etcdctl defrag"]
+    );
+}
+
+/// On a node only its own member has a process.
+#[test]
+fn each_member_is_asked_itself_also_where_no_process_of_it_is_seen() {
+    let mut observation = with_flags(&[]);
+    observation.access.via = Via::Local;
+    for index in 1..=3 {
+        let member = at(&mut observation, index);
+        if index == 1 {
+            let process = member.process.as_mut().unwrap();
+            process.kind = ProcessKind::LocalProcess;
+            process.seen_on = "this machine".to_owned();
+            let flags = &mut process.config.flags;
+            flags.insert("cert-file".to_owned(), "/pki/server.crt".to_owned());
+        } else {
+            member.process = None;
+        }
+    }
+    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
+        value.hash = 7;
+    }
+    let commands = commands(observation);
+    for index in 1..=3 {
+        assert_eq!(
+            commands[index - 1],
+            format!(
+                "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.{index}:2379 \
+                 ETCDCTL_CERT=/pki/server.crt etcdctl snapshot save etcd-n{index}.snapshot"
+            )
+        );
+    }
+}
+
+#[test]
+fn on_a_node_the_certificate_of_its_stopped_container_serves_for_the_others() {
+    let mut observation = with_flags(&[]);
+    observation.access.via = Via::Local;
+    let process = at(&mut observation, 1).process.as_mut().unwrap();
+    process.name = "k8s_etcd_etcd-n1_kube-system_1_0".to_owned();
+    process.state = ProcessState::Exited;
+    process.seen_on = "unix:///var/run/docker.sock".to_owned();
+    let flags = &mut process.config.flags;
+    flags.insert("cert-file".to_owned(), "/pki/server.crt".to_owned());
+    let second = at(&mut observation, 2);
+    second.process = None;
+    let id = second.id();
+    assert_eq!(
+        Commands(&observation).etcdctl(id, "alarm list"),
+        "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 ETCDCTL_CERT=/pki/server.crt etcdctl \
+         alarm list"
+    );
+}
+
+#[test]
+fn a_name_from_the_cluster_is_one_word_of_the_command() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 2);
+    crash_loop(
+        member,
+        &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
+    );
+    let name = "a$(reboot)'b";
+    member.label = name.to_owned();
+    member.listed.as_mut().unwrap().name = name.to_owned();
+    let found = findings(observation);
+    let command = &found[0].remedy.commands[0];
+    let wanted = r"kubectl etcd-replace node 'a$(reboot)'\''b' ";
+    assert!(command.starts_with(wanted), "{command}");
+}
+
+fn broken(source: &str) -> Finding {
+    let mut observation = cluster(3);
+    in_pods(&mut observation, source);
+    crash_loop(
+        at(&mut observation, 2),
+        &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
+    );
+    findings(observation).remove(0)
+}
+
+#[test]
+fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() {
+    let ours = |finding: &Finding| {
+        let mut commands = finding.remedy.commands.iter();
+        commands.any(|command| command.contains("etcd-replace"))
+    };
+    assert!(ours(&broken("kubeadm")));
+    for (source, words) in [
+        ("rke2", "the next start makes a new, empty cluster"),
+        ("openshift", "its procedure"),
+        ("pods", "volume claim"),
+    ] {
+        let finding = broken(source);
+        assert!(!ours(&finding), "{source}");
+        assert!(finding.remedy.text.contains(words), "{source}: {finding:?}");
+    }
+}
+
+/// There the kubelet hears nothing from an API server once its own is down.
+#[test]
+fn a_kubeadm_cluster_of_today_is_worked_on_from_the_node() {
+    for (version, begins) in [
+        ("v1.32.9", "kubectl etcd-replace node etcd-n2"),
+        (
+            "v1.34.3",
+            "ssh -t n2 sudo kubectl-etcd_replace node etcd-n2 --via local",
+        ),
+    ] {
+        let mut observation = cluster(3);
+        in_pods(&mut observation, "kubeadm");
+        observation.kubernetes.as_mut().unwrap().version = Some(version.to_owned());
+        crash_loop(
+            at(&mut observation, 2),
+            &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
+        );
+        at(&mut observation, 2).node = Some(crate::model::NodeObservation {
+            name: "n2".to_owned(),
+            ..Default::default()
+        });
+        let command = findings(observation).remove(0).remedy.commands.remove(0);
+        assert!(command.starts_with(begins), "{command}");
+    }
+}
+
+#[test]
+fn nobody_is_told_to_start_what_would_make_a_cluster_of_one() {
+    for down in [1, 2] {
+        let mut observation = cluster(3);
+        for index in 3 - down..3 {
+            let member = at(&mut observation, index + 1);
+            silence(member, ProbeErrorKind::Refused);
+            let process = member.process.as_mut().unwrap();
+            process.state = ProcessState::Exited;
+            let flags = &mut process.config.flags;
+            flags.insert("force-new-cluster".to_owned(), "true".to_owned());
+        }
+        if down == 2 {
+            isolate(at(&mut observation, 1));
+        }
+        let found = findings(observation);
+        let all: Vec<&String> = found.iter().flat_map(|f| &f.remedy.commands).collect();
+        assert!(!all.iter().any(|c| c.contains(" start ")), "{all:?}");
+        let text = &found[0].remedy.text;
+        assert!(text.contains("Do not start"), "{text}");
+    }
+}
+
+#[test]
+fn a_kubelet_s_container_gets_no_restart_policy_of_its_own() {
+    let mut observation = cluster(3);
+    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    process.restart_policy = Some("no".to_owned());
+    assert_eq!(top(observation.clone()), "restart-policy");
+    at(&mut observation, 2).process.as_mut().unwrap().name = "k8s_etcd_etcd-n2_x_0".to_owned();
+    assert_eq!(findings(observation), []);
+}
+
+#[test]
+fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
+    let of = |observation: &Observation| {
+        let id = observation.members[1].id();
+        Commands(observation).snapshot(id, "/s/a.db".as_ref())
+    };
+    let mut observation = with_flags(&[]);
+    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    process.seen_on = "unix:///a".to_owned();
+    let in_container = [
+        "mkdir -p -m 700 /s",
+        "docker -H unix:///a exec --user 0 --env ETCDCTL_API=3 etcd etcdctl snapshot save /a.db",
+        "docker -H unix:///a cp etcd:/a.db /s/a.db",
+        "f=$(mktemp) && docker -H unix:///a cp \"$f\" etcd:/a.db; rm \"$f\"",
+        "kubectl etcd-health db /s/a.db",
+    ];
+    assert_eq!(of(&observation), in_container);
+
+    let flags = &mut at(&mut observation, 2)
+        .process
+        .as_mut()
+        .unwrap()
+        .config
+        .flags;
+    flags.insert("data-dir".to_owned(), "/var/lib/etcd".to_owned());
+    in_pods(&mut observation, "kubeadm");
+    let in_pod = [
+        "mkdir -p -m 700 /s",
+        "kubectl exec --namespace kube-system etcd-n2 -- etcdctl snapshot save /var/lib/etcd/a.db",
+        "(umask 077; sudo cat /var/lib/etcd/a.db > /s/a.db)",
+        "sudo rm /var/lib/etcd/a.db",
+        "kubectl etcd-health db /s/a.db",
+    ];
+    assert_eq!(of(&observation), in_pod);
+
+    observation.access.flags = vec!["--cert /c".to_owned(), "--user root".to_owned()];
+    let from_here = [
+        "mkdir -p -m 700 /s",
+        "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 ETCDCTL_CERT=/c ETCDCTL_USER=root \
+         etcdctl snapshot save /s/a.db",
+        "kubectl etcd-health db /s/a.db",
+    ];
+    assert_eq!(of(&observation), from_here);
+}

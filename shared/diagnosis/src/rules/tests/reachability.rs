@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use crate::model::{Probe, ProbeErrorKind, ProcessState, Severity, Verdict, Via};
+use crate::rules::assess;
+use crate::testing::*;
+
+#[test]
+fn each_kind_of_silence_has_its_finding() {
+    for (kind, expected) in [
+        (ProbeErrorKind::DialTimeout, "member-unreachable"),
+        (ProbeErrorKind::NoRoute, "member-unreachable"),
+        (ProbeErrorKind::Refused, "member-refused"),
+        (ProbeErrorKind::NoAnswer, "member-no-answer"),
+        (ProbeErrorKind::HandshakeTimeout, "member-no-answer"),
+        (ProbeErrorKind::Dns, "member-name-unresolved"),
+        (ProbeErrorKind::Server, "member-error"),
+    ] {
+        let mut observation = cluster(3);
+        let member = at(&mut observation, 2);
+        silence(member, kind);
+        member.process = None;
+        let findings = findings(observation);
+        assert_eq!(findings.len(), 1, "{kind:?}: {findings:?}");
+        assert_eq!(findings[0].id, expected);
+        assert_eq!(findings[0].severity, Severity::Degraded);
+    }
+}
+
+#[test]
+fn with_endpoints_alone_it_says_how_the_log_is_read() {
+    for (via, told) in [(Via::Endpoints, true), (Via::Docker, false)] {
+        let mut observation = cluster(3);
+        observation.access.via = via;
+        let member = at(&mut observation, 2);
+        silence(member, ProbeErrorKind::Refused);
+        member.process = None;
+        let remedy = findings(observation).remove(0).remedy.text;
+        let names_both = remedy.contains("--docker-host") && remedy.contains("logs -");
+        assert_eq!(names_both, told, "{remedy}");
+    }
+}
+
+#[test]
+fn unreachable_is_not_dead_so_no_replacement_is_advised() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 2);
+    silence(member, ProbeErrorKind::DialTimeout);
+    member.process = None;
+    let assessment = assess(observation);
+    assert!(assessment.members[1].health.is_unknown());
+    let commands = &assessment.findings[0].remedy.commands;
+    assert!(!commands.iter().any(|c| c.contains("etcd-replace")));
+    assert!(assessment.summary.contains("does not mean dead"));
+}
+
+#[test]
+fn a_living_member_without_a_quorum_read_is_told_apart() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 3);
+    member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
+    assert_eq!(top(observation), "no-quorum-read");
+}
+
+#[test]
+fn the_process_explains_the_silence() {
+    for (state, kind, expected) in [
+        (
+            ProcessState::Paused,
+            ProbeErrorKind::NoAnswer,
+            "process-paused",
+        ),
+        (
+            ProcessState::Restarting,
+            ProbeErrorKind::Refused,
+            "process-restarting",
+        ),
+        (
+            ProcessState::Exited,
+            ProbeErrorKind::Refused,
+            "process-exited",
+        ),
+        (
+            ProcessState::Created,
+            ProbeErrorKind::Refused,
+            "process-created",
+        ),
+    ] {
+        let mut observation = cluster(3);
+        let member = at(&mut observation, 2);
+        silence(member, kind);
+        member.process.as_mut().unwrap().state = state;
+        let findings = findings(observation);
+        assert_eq!(findings.len(), 1, "{state:?}: {findings:?}");
+        assert_eq!(findings[0].id, expected);
+        assert_eq!(findings[0].echoes.len(), 1);
+    }
+}
+
+#[test]
+fn a_paused_member_is_to_be_unpaused() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 2);
+    silence(member, ProbeErrorKind::NoAnswer);
+    member.process.as_mut().unwrap().state = ProcessState::Paused;
+    let findings = findings(observation);
+    assert!(
+        findings[0]
+            .remedy
+            .commands
+            .contains(&"docker -H ssh://root@10.0.0.2 unpause etcd".to_owned())
+    );
+}
+
+/// A firewall refuses as a host without etcd does.
+#[test]
+fn refused_by_all_of_them_is_unknown_and_not_dead() {
+    let mut observation = cluster(3);
+    for member in &mut observation.members {
+        silence(member, ProbeErrorKind::Refused);
+    }
+    assert_eq!(assess(observation.clone()).verdict, Verdict::Unknown);
+    // One that takes the connection and waits for a quorum shows that nothing stands between.
+    let waiting = at(&mut observation, 1);
+    silence(waiting, ProbeErrorKind::NoAnswer);
+    assert_eq!(assess(observation).verdict, Verdict::QuorumLost);
+}
+
+#[test]
+fn a_member_that_takes_clients_on_its_own_machine_only_is_unknown() {
+    let mut observation = cluster(3);
+    for index in [2, 3] {
+        let member = at(&mut observation, index);
+        silence(member, ProbeErrorKind::Refused);
+        member.listed.as_mut().unwrap().client_urls = vec!["https://127.0.0.1:2379".to_owned()];
+        member.process = None;
+    }
+    let assessment = assess(observation);
+    assert_eq!(assessment.quorum.unknown_voters, 2);
+    assert!(!ids(&assessment).contains(&"member-refused"));
+}
+
+#[test]
+fn a_left_over_container_says_nothing_of_a_healthy_member() {
+    let mut observation = cluster(3);
+    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    process.state = ProcessState::Exited;
+    assert_eq!(findings(observation), []);
+}

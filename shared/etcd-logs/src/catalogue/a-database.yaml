@@ -1,0 +1,395 @@
+# The format is described in docs/log-signatures.md; `cargo test -p etcd-logs` checks every entry.
+group: A
+title: "The backend database, member/snap/db"
+signatures:
+
+  - id: db-multiref
+    severity: fatal
+    rank: 10
+    title: "a page of the database is referenced twice"
+    cause: "page {page} of member/snap/db is referenced twice: the database is corrupt and every start panics"
+    meaning: >-
+      Two branches of the B+tree in member/snap/db lead to the same page, so the file is
+      corrupt. etcd walks the whole tree at every start to rebuild the list of free pages,
+      which is why this member panics each time (exit code 2) and cannot come back by being
+      restarted.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort. Then look for the reason: disk and RAM errors,
+      a power loss, an etcd release with a known bbolt bug.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "etcd#10722"
+      - "etcd#18642"
+      - "rancher/rancher#35248"
+      - "canonical/microk8s#976"
+      - "bbolt db.go"
+      - "bbolt tx.go"
+    texts:
+      - text: "panic: freepages: failed to get all reachable pages (page {page:int}: multiple references"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "page {page:int}: multiple references"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-oob
+    severity: fatal
+    rank: 10
+    title: "the database refers to a page beyond its end"
+    cause: "a page of member/snap/db refers to page {page}, beyond the high-water mark {mark}"
+    meaning: >-
+      A page number stored in the tree is higher than the highest page ever allocated. The
+      page holding it was damaged, or the file was truncated or put back incompletely.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt tx.go"
+      - "bbolt tx_check.go"
+    texts:
+      - text: "panic: freepages: failed to get all reachable pages (page {page:int}: out of bounds: {mark:int}"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-badtype
+    severity: fatal
+    rank: 10
+    title: "a page of the database has no valid type"
+    cause: "page {page} of member/snap/db has the invalid type {type}: it was zeroed or overwritten"
+    meaning: >-
+      A page that the tree needs is neither branch nor leaf: it was zeroed or overwritten, as
+      happens when a write is lost or torn by a power failure.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt tx_check.go"
+    texts:
+      - text: "panic: freepages: failed to get all reachable pages (page {page:int}: invalid type: {type:word}"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-pageid
+    severity: fatal
+    rank: 10
+    title: "a page of the database carries the number of another page"
+    cause: "the page at {page} of member/snap/db says that it is page {found}"
+    meaning: >-
+      Newer bbolt compares the number in a page header with the place the page was read from.
+      They differ, so another page was written over this one.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt#358"
+      - "bbolt#581"
+      - "bbolt#1011"
+      - "etcd#18096"
+      - "etcd#20271"
+      - "bbolt internal/common/page.go"
+    texts:
+      - text: "Page expected to be: {page:int}, but self identifies as {found:int}"
+        kind: any
+        in: "bbolt 1.3.12 .. bbolt 1.5.0"
+      - text: "page {page:int}: has unexpected type/flags: {flags:hex}"
+        kind: any
+        in: "bbolt 1.3.12 .. bbolt 1.5.0"
+
+  - id: db-alreadyfreed
+    severity: fatal
+    rank: 10
+    title: "a write frees a page that is already free"
+    cause: "a write tried to free page {page} of member/snap/db a second time"
+    meaning: >-
+      The tree and the list of free pages contradict each other. The damage is older than this
+      line: it only shows when a write touches the page.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort. Compare the HashKV of all members before
+      choosing which one to replace.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "etcd#10010"
+      - "etcd#17084"
+      - "bbolt freelist.go"
+    texts:
+      - text: "panic: page {page:int} already freed"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-freelist
+    severity: fatal
+    rank: 10
+    title: "the free list of the database is not a free list"
+    cause: "page {page} should hold the free list of member/snap/db but is of type {type}"
+    meaning: >-
+      The page that the meta page names as the free list has another type. Only files with a
+      stored free list can show this: old ones, or ones written by other bbolt programs.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort. `bbolt surgery freelist abandon` may help,
+      offline and on a copy.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt freelist.go"
+      - "bbolt cmd/bbolt"
+    texts:
+      - text: "panic: invalid freelist page: {page:int}, page type is {type:any}"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-open
+    severity: fatal
+    rank: 10
+    title: "the database file cannot be opened"
+    cause: "member/snap/db cannot be opened: {reason}"
+    meaning: >-
+      Neither meta page is valid, or the file is no bbolt file, or it is shorter than it says.
+      The reason stands in brackets (capnslog) or in the error field (zap).
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort. `version mismatch` means another file format
+      wrote it, `file size too small` a truncated file (full disk, interrupted copy).
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "etcd mvcc/backend/backend.go"
+      - "bbolt errors.go"
+    texts:
+      - text: "cannot open database at {path:any} ({reason:any})"
+        kind: capnslog
+        in: "etcd 3.3.27 .. etcd 3.4.45"
+        wrapper: true
+      - text: "failed to open database"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+        wrapper: true
+      - text: "{reason=invalid database}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+        whole: true
+      - text: "{reason=checksum error}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+        whole: true
+      - text: "{reason=version mismatch}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+        whole: true
+      - text: "{reason=file size too small}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+        whole: true
+
+  - id: db-meta
+    severity: fatal
+    rank: 10
+    title: "both meta pages of the database are invalid"
+    meaning: >-
+      bbolt keeps two copies of its root record; neither passes its checksum any more, either
+      at open or while the file was in use.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt db.go"
+    texts:
+      - text: "panic: bolt.DB.meta(): invalid meta pages"
+        kind: plain
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "both meta pages are invalid"
+        kind: any
+        in: "bbolt 1.4.3 .. bbolt 1.5.0"
+
+  - id: db-highwater
+    severity: fatal
+    rank: 10
+    title: "the database tree is inconsistent"
+    meaning: >-
+      While reading the tree bbolt came to a page that cannot be where it is. The file is
+      corrupt.
+    remedy: >-
+      While the other members hold a quorum, replace this member and keep its old data
+      directory for analysis. If it was the only member, restore the newest snapshot; surgery
+      on a copy of the file is the last resort.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "bbolt bucket.go"
+      - "bbolt cursor.go"
+    texts:
+      - text: "page {page:int} above high water mark ({mark:int})"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "invalid page type: {page:int}: {flags:hex}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "misplaced bucket header"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-sigbus
+    severity: fatal
+    rank: 12
+    title: "reading the database file faulted"
+    meaning: >-
+      The process touched a part of the memory-mapped database that the file does not have (it
+      is truncated), or the disk below it returned an I/O error.
+    remedy: >-
+      Read `dmesg` and the SMART values and compare the size of the file with that on other
+      members. With I/O errors do not use the disk again. Then replace the member.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "Go runtime"
+    texts:
+      - text: "unexpected fault address {address:hex}"
+        kind: os
+      - text: "fatal error: fault"
+        kind: os
+        whole: true
+      - text: "[signal SIGBUS: bus error"
+        kind: os
+
+  - id: db-mmap
+    severity: fatal
+    rank: 14
+    title: "the database file cannot grow or be mapped"
+    meaning: >-
+      Address space, memory, disk space or an fsync ran out or failed while bbolt mapped or
+      enlarged its file.
+    remedy: >-
+      Free disk space and memory, check `dmesg` for I/O errors, then restart the member.
+    explained_by: [disk-full, disk-ro, oom]
+    references:
+      - "bbolt db.go"
+    texts:
+      - text: "mmap allocate error: {reason:any}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "mmap too large"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "file resize error: {reason:any}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "file sync error: {reason:any}"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: db-commit
+    severity: fatal
+    rank: 14
+    title: "a database transaction could not be committed"
+    cause: "a database transaction failed: {reason}"
+    meaning: >-
+      bbolt failed to begin or commit a transaction and etcd stopped. Why is in the error:
+      most often a full or failing disk.
+    remedy: >-
+      Repair the disk or free space, then restart the member. If the database does not open
+      afterwards, replace the member.
+    explained_by: [disk-full, disk-ro]
+    references:
+      - "etcd mvcc/backend/batch_tx.go"
+      - "etcd mvcc/backend/backend.go"
+    texts:
+      - text: "cannot commit tx ({reason:any})"
+        kind: capnslog
+        in: "etcd 3.3.27 .. etcd 3.4.45"
+        wrapper: true
+      - text: "failed to commit tx"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+        wrapper: true
+      - text: "cannot begin tx ({reason:any})"
+        kind: capnslog
+        in: "etcd 3.3.27 .. etcd 3.4.45"
+        wrapper: true
+      - text: "failed to begin tx"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+        wrapper: true
+
+  - id: db-flock
+    severity: warning
+    rank: 19
+    title: "the database file is locked by another process"
+    meaning: >-
+      etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd (or
+      another program) holds the file, or the disk is so slow that opening takes that long.
+      Meanwhile port 2379 answers nothing.
+    remedy: >-
+      Find who holds the file: `fuser -v FILE`, `docker ps`, `crictl ps`. A backup copy of the
+      manifest left in the static-pod directory starts a second etcd. If nobody holds it,
+      measure the disk.
+    references:
+      - "kubernetes/kubeadm#2823"
+      - "kubernetes/kubernetes#129364"
+      - "etcd etcdserver/backend.go"
+    texts:
+      - text: "another etcd process is using {path:quoted}{comma:any} and holds the file lock, or loading backend file is taking >10 seconds"
+        kind: capnslog
+        in: "etcd 3.3.27 .. etcd 3.4.45"
+      - text: "db file is flocked by another process, or taking too long"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+
+  - id: db-check
+    severity: offline
+    rank: 15
+    title: "an offline check found free-list errors in the database"
+    meaning: >-
+      Output of an offline bbolt check, never of a running etcd. An unreachable page that is
+      not free is a leak and loses nothing; a reachable page that is free will be overwritten,
+      which is real corruption.
+    remedy: >-
+      For a leak an offline `etcdutl defrag` rewrites the file. For a reachable freed page or
+      a multiple reference, replace the member.
+    references:
+      - "bbolt#581"
+      - "bbolt#1164"
+      - "bbolt tx_check.go"
+    texts:
+      - text: "page {page:int}: unreachable unfreed"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "page {page:int}: reachable freed"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+      - text: "page {page:int}: double freed"
+        kind: any
+        in: "bbolt 1.3.3 .. bbolt 1.5.0"
+
+  - id: snapfile-check
+    severity: offline
+    rank: 15
+    title: "a snapshot file was refused"
+    meaning: >-
+      `snapshot status` or `snapshot restore` found the file damaged, or without the hash that
+      `snapshot save` appends: then it is a bare copy of member/snap/db.
+    remedy: >-
+      Take a new snapshot from a healthy member. Skip the hash check only for a copied
+      database file whose origin you know.
+    references:
+      - "etcd etcdutl/snapshot/v3_snapshot.go"
+      - "etcd docs: op-guide/recovery"
+    texts:
+      - text: "snapshot file integrity check failed. {errors:int} errors found."
+        kind: any
+        in: "etcd 3.3.27 .. etcd 3.7.1"
+      - text: "expected sha256 {want:any}, got {got:any}"
+        kind: any
+        in: "etcd 3.3.27 .. etcd 3.7.1"
+      - text: "snapshot missing hash but --skip-hash-check=false"
+        kind: any
+        in: "etcd 3.3.27 .. etcd 3.7.1"

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{Assessment, EtcdConfig, Probe};
+use etcd_logs::shown_setting;
+use serde_json::Value;
+
+/// Any serialisable value as indented JSON with a final newline.
+pub fn pretty_json<T: serde::Serialize>(value: &T) -> String {
+    serde_json::to_string_pretty(value).unwrap_or_default() + "\n"
+}
+
+/// The whole assessment as JSON (docs/json.md); the logs' lines are left out, the evidence has
+/// those that matter. Of the processes' settings the passwords are left out.
+pub fn to_json(assessment: &Assessment) -> Value {
+    let mut slim = assessment.clone();
+    for member in &mut slim.observation.members {
+        let Some(process) = &mut member.process else {
+            continue;
+        };
+        hide_secrets(&mut process.config);
+        if let Probe::Answered { value, .. } = &mut process.log {
+            value.lines.clear();
+        }
+    }
+    for folder in &mut slim.observation.manifest_folders {
+        let configs = folder
+            .files
+            .iter_mut()
+            .filter_map(|file| file.config.as_mut());
+        configs.for_each(hide_secrets);
+    }
+    // Only maps with non-text keys cannot be written, and there are none.
+    serde_json::to_value(&slim).unwrap_or(Value::Null)
+}
+
+/// A process is observed with its whole environment's `ETCD_*`: what is secret in it goes no further.
+fn hide_secrets(config: &mut EtcdConfig) {
+    for (name, value) in &mut config.flags {
+        *value = shown_setting(name, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::{ManifestFile, ManifestFolder};
+    use diagnosis::rules::assess;
+    use diagnosis::testing::{at, cluster};
+
+    #[test]
+    fn no_password_of_a_process_or_a_manifest_is_printed() {
+        let config = EtcdConfig::from_command(
+            ["etcd", "--name=a", "--discovery-password", "hunter2"],
+            [
+                "ETCD_ROOT_PASSWORD=hunter2",
+                "ETCD_INITIAL_CLUSTER_TOKEN=t",
+                "ETCD_DISCOVERY_PROXY=http://me:hunter2@proxy",
+            ],
+        );
+        let mut observation = cluster(3);
+        let process = at(&mut observation, 1).process.as_mut();
+        process.unwrap().config = config.clone();
+        let file = ManifestFile {
+            name: "etcd.yaml".to_owned(),
+            config: Some(config),
+            problem: None,
+        };
+        observation.manifest_folders = vec![ManifestFolder {
+            files: vec![file],
+            ..ManifestFolder::default()
+        }];
+        let printed = pretty_json(&to_json(&assess(observation)));
+        assert!(!printed.contains("hunter2"), "{printed}");
+        for shown in [
+            r#""initial-cluster-token": "t""#,
+            r#""discovery-password": "[removed]""#,
+        ] {
+            assert_eq!(printed.matches(shown).count(), 2, "{printed}");
+        }
+    }
+}

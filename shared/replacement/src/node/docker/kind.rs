@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use cluster::access::{self, Settings};
+use containers::docker::{Engine, EngineOptions, Environment, resolve};
+use diagnosis::model::{ProcessKind, ProcessObservation};
+use futures_util::future::LocalBoxFuture;
+
+use super::names;
+use super::node::DockerNode;
+use crate::node::{NodeAccess, NodeKind, Opening};
+use crate::refusals::Refusal;
+
+/// A call of an engine that takes longer is stuck.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Members in containers of Docker engines.
+pub struct Docker;
+
+impl NodeKind for Docker {
+    fn is_for(&self, opening: &Opening<'_>) -> bool {
+        opening.process.is_some_and(|process| {
+            // A kubelet would make its container again at once, from the pod's manifest.
+            process.kind == ProcessKind::DockerContainer && !process.name.starts_with("k8s_")
+        })
+    }
+
+    fn open<'a>(
+        &'a self,
+        opening: &'a Opening<'a>,
+    ) -> LocalBoxFuture<'a, Result<Box<dyn NodeAccess>, ShownError>> {
+        Box::pin(async move {
+            let process = opening
+                .process
+                .ok_or_else(|| ShownError::failed("there is no container to open"))?;
+            let engine = engine_of(opening.settings, process)?;
+            // A container that an earlier run set aside stands for the name that it had.
+            let container = names::base(&process.name);
+            let node = DockerNode::new(engine, container, opening);
+            Ok(Box::new(node) as Box<dyn NodeAccess>)
+        })
+    }
+
+    /// Every engine that was asked answers, and one of them has no etcd container: that is the
+    /// target's, and the container is gone.
+    fn missing(&self, opening: &Opening<'_>) -> Option<Refusal> {
+        let (named, engines) = (opening.named, &opening.observation.access.without_process);
+        let is_empty = |note: &String| note.contains("has no etcd container");
+        let empty = engines.iter().find(|note| is_empty(note))?;
+        if opening.process.is_some() || !engines.iter().all(is_empty) {
+            return None;
+        }
+        // A list that no majority stands behind is no ground for removing anything.
+        let is_current = opening.observation.has_current_list();
+        let remedy = if !is_current {
+            "until a majority of the members answers, remove, replace and wipe nothing"
+        } else if opening.is_healthy() {
+            "the member is healthy and runs in another way, as a service of the node, say: there is nothing to \
+             replace"
+        } else {
+            "where etcd is a service of the node (`systemctl status etcd`), cure it there; where its container \
+             is gone, its settings are gone with it: remove the member and let the distribution join it again \
+             (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray)"
+        };
+        let refusal = Refusal {
+            id: "process-absent".to_owned(),
+            ..Refusal::new(
+                format!("there is no etcd container for \"{named}\": {empty}"),
+                remedy,
+            )
+        };
+        Some(refusal.with(opening.removal().filter(|_| is_current)))
+    }
+}
+
+/// The engine that a process was seen on.
+fn engine_of(settings: &Settings, process: &ProcessObservation) -> Result<Engine, ShownError> {
+    let by_context = settings.docker_context.as_deref();
+    let targets = access::engine_targets(&[], by_context, &[], DEADLINE, DEADLINE)?;
+    if let Some(target) = targets
+        .into_iter()
+        .find(|target| target.engine.host() == process.seen_on)
+    {
+        return Ok(target.engine);
+    }
+    let options = EngineOptions {
+        host: Some(process.seen_on.clone()),
+        ..EngineOptions::default()
+    };
+    let environment = Environment {
+        docker_host: None,
+        docker_context: None,
+        ..Environment::from_process()
+    };
+    let resolved = resolve(&options, &environment)?;
+    Ok(Engine::new(&resolved.endpoint)?)
+}

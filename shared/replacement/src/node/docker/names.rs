@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Names of the containers that the tool makes or keeps.
+
+use crate::node::data::names::is_stamp;
+
+/// Label on every container that the tool makes itself.
+pub const LABEL: &str = "io.kubectl-etcd.run";
+
+/// The name under which the old container is kept.
+pub fn kept(container: &str, stamp: &str) -> String {
+    format!("{container}-before-{stamp}")
+}
+
+/// The same where an interrupted run may have kept an earlier one under it already: `all_kept` are the names that
+/// are taken.
+pub fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
+    let name = kept(container, stamp);
+    if all_kept.contains(&name) {
+        return kept(container, now);
+    }
+    name
+}
+
+/// Whether `name` is one under which a container `container` is kept.
+pub fn is_kept(name: &str, container: &str) -> bool {
+    base(name) == container && name != container
+}
+
+/// The name that a kept container had; any other name as it is.
+pub fn base(name: &str) -> &str {
+    match name.rsplit_once("-before-") {
+        Some((base, stamp)) if is_stamp(stamp) => base,
+        _ => name,
+    }
+}
+
+/// The container that holds the lock on the database.
+pub fn holder(container: &str) -> String {
+    format!("{container}-kubectl-etcd-lock")
+}
+
+/// A name of its own for a container that serves this program: an answer to the wish for it may not
+/// come, and it is then found by its name.
+pub fn helper(container: &str) -> String {
+    let now = jiff::Timestamp::now().as_nanosecond() & 0xffff_ffff;
+    format!("{container}-kubectl-etcd-{:x}-{now:x}", std::process::id())
+}
+
+/// Where a program may lie that is started by this name, in this order; `path` is `PATH`.
+pub fn programs(program: &str, path: &str) -> Vec<String> {
+    if program.contains('/') {
+        return vec![program.to_owned()];
+    }
+    // The engine's own, where the image has none (moby, oci/defaults.go).
+    let default = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    let path = if path.is_empty() { default } else { path };
+    path.split(':')
+        .map(|folder| format!("{}/{program}", folder.trim_end_matches('/')))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_is_looked_for_as_the_engine_does() {
+        assert_eq!(programs("/opt/etcd", "/bin"), ["/opt/etcd"]);
+        assert_eq!(programs("etcd", "/a:/b/"), ["/a/etcd", "/b/etcd"]);
+        assert!(programs("etcd", "").contains(&"/usr/local/bin/etcd".to_owned()));
+    }
+
+    /// Made again, interrupted, and made again because the member list has changed.
+    #[test]
+    fn a_second_container_of_one_run_does_not_want_the_first_ones_name() {
+        let (stamp, now) = ("20261122T101530Z", "20261122T111530Z");
+        let first = kept_anew("etcd", stamp, &[], now);
+        assert_eq!(first, "etcd-before-20261122T101530Z");
+        let second = kept_anew("etcd", stamp, &[first], now);
+        assert_eq!(second, "etcd-before-20261122T111530Z");
+    }
+
+    #[test]
+    fn what_is_kept_is_told_from_what_merely_looks_alike() {
+        assert!(is_kept(&kept("etcd", "20261122T101530Z"), "etcd"));
+        for name in [
+            "etcd-before-upgrade",
+            "etcd",
+            "etcd2-before-20261122T101530Z",
+        ] {
+            assert!(!is_kept(name, "etcd"), "{name}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::ShownError;
+
+use super::docker::Docker;
+use super::static_pod::StaticPod;
+use super::{NodeAccess, NodeKind, Opening, not_ours};
+use crate::options::Options;
+use crate::refusals::Refusal;
+
+/// Every kind of node, in the order in which they are asked.
+pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod];
+
+/// A node, or why there is none to work on.
+pub enum Opened {
+    /// Ready to be looked at.
+    Ready(Box<dyn NodeAccess>),
+    /// Nothing can be done with it.
+    Refused(Refusal),
+}
+
+/// Opens the target's node by the first kind that it is of.
+///
+/// # Errors
+/// What reaches it cannot be set up.
+pub async fn open(opening: &Opening<'_>, options: &Options) -> Result<Opened, ShownError> {
+    for kind in KINDS {
+        if kind.is_for(opening) {
+            return Ok(Opened::Ready(kind.open(opening).await?));
+        }
+    }
+    let missing = KINDS.iter().find_map(|kind| kind.missing(opening));
+    let refusal = missing.or_else(|| not_ours::refusal(opening));
+    Ok(Opened::Refused(
+        refusal.unwrap_or_else(|| unreachable(opening, options)),
+    ))
+}
+
+fn unreachable(opening: &Opening<'_>, options: &Options) -> Refusal {
+    let (named, access) = (opening.named, &opening.observation.access);
+    let id = "node-unreachable".to_owned();
+    let notes = access.notes.join("; ");
+    let mut why = if notes.is_empty() {
+        String::new()
+    } else {
+        format!(": {notes}")
+    };
+    let strays = strays(opening);
+    if !strays.is_empty() {
+        why.push_str(&format!(
+            "; what was seen has no member's name or URL: {}",
+            strays.join(", ")
+        ));
+    }
+    // A list that no majority stands behind is no ground for removing anything.
+    let is_current = opening.observation.has_current_list();
+    let gone = if opening.is_healthy() {
+        "the member itself is healthy: there is nothing to replace"
+    } else if is_current {
+        "where the machine is gone for good, and only there, remove the member and let the distribution \
+         join it again (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray, \
+         `kubeadm join --control-plane` for kubeadm)"
+    } else {
+        "until a majority of the members answers, remove, replace and wipe nothing"
+    };
+    let rights = notes.contains("403 Forbidden").then(|| {
+        // Roles are printed for whoever may grant them.
+        "kubectl etcd-health --rbac".to_owned()
+    });
+    let removal = opening.removal();
+    Refusal {
+        id,
+        ..Refusal::new(
+            format!("nothing shows the etcd process of \"{named}\", which may still run{why}"),
+            format!("{WAYS}; {gone}"),
+        )
+        .with(
+            std::iter::once(options.health_command())
+                .chain(rights)
+                .chain(removal),
+        )
+    }
+}
+
+/// Processes that look like etcd's and belong to no entry of the list: a backup's, an exporter's.
+fn strays(opening: &Opening<'_>) -> Vec<String> {
+    let unlisted = opening.observation.members.iter();
+    unlisted
+        .filter(|member| member.listed.is_none())
+        .filter_map(|member| member.process.as_ref())
+        .map(|process| {
+            let (name, state, place) = (&process.name, &process.state_text, &process.seen_on);
+            format!("\"{name}\" ({state}) on {place}")
+        })
+        .collect()
+}
+
+/// How else a node can be reached.
+const WAYS: &str = "name the node's engine with `--docker-host ssh://root@ADDRESS`, point the \
+                    kubeconfig at another API server where this one does not answer, or work on the \
+                    node itself with `--via local`";

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cluster::access::kubernetes_selection;
+use cluster::etcd::Endpoint;
+use cluster::kubernetes::KubeTarget;
+use cluster::kubernetes::helper_pod::{patiently, remove_ended};
+use diagnosis::model::{AlarmKind, NodeObservation};
+use diagnosis::rules::Commands;
+use futures_util::future::LocalBoxFuture;
+use k8s_openapi::api::core::v1::{Node, NodeStatus};
+use kube::Api;
+
+use super::manifest::Manifest;
+use super::node::StaticPodNode;
+use super::pod_hands::PodHands;
+use super::pod_watch::MirrorPod;
+use super::{local, names, pod_hands};
+use crate::node::not_ours::is_a_kubelets;
+use crate::node::{NodeAccess, NodeError, NodeKind, Opening};
+use crate::patience::Patience;
+use crate::refusals::Refusal;
+
+/// The namespace of kubeadm's static pods.
+const NAMESPACE: &str = "kube-system";
+/// How long a kubelet that has just been started may say that its node is not ready yet.
+const JUST_STARTED_SECONDS: u32 = 15;
+
+/// Members in static pods that kubeadm made, through the Kubernetes API.
+pub struct StaticPod;
+
+impl NodeKind for StaticPod {
+    fn is_for(&self, opening: &Opening<'_>) -> bool {
+        if local::is_meant(opening) {
+            return true;
+        }
+        let kubernetes = opening.observation.kubernetes.as_ref();
+        let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
+        place.is_some_and(|place| place.source == "kubeadm" && place.static_pods)
+            && opening.process.is_none_or(is_a_kubelets)
+            && node_of(opening).is_some()
+    }
+
+    fn open<'a>(
+        &'a self,
+        opening: &'a Opening<'a>,
+    ) -> LocalBoxFuture<'a, Result<Box<dyn NodeAccess>, ShownError>> {
+        Box::pin(async move {
+            if local::is_meant(opening) {
+                return Ok(Box::new(local::open(opening)?) as Box<dyn NodeAccess>);
+            }
+            let node =
+                node_of(opening).ok_or_else(|| ShownError::failed("there is no node to open"))?;
+            let target = KubeTarget::load(&kubernetes_selection(opening.settings)).await?;
+            let seen = opening.observation.kubernetes.as_ref();
+            if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
+                // Two sites may have all names and addresses in common.
+                return Err(ShownError::failed(format!(
+                    "the members were looked at by way of {}, and the kubeconfig leads to {} now",
+                    seen.server, target.server
+                ))
+                .hinted("somebody has changed its current context: name the one that you mean with `--context`"));
+            }
+            let opened = open(opening, node, Arc::new(target)).await?;
+            Ok(Box::new(opened) as Box<dyn NodeAccess>)
+        })
+    }
+}
+
+/// The Node object of the target: by what its pod says, by its name, or by its peer address; the
+/// pod and the member's entry may both be gone.
+fn node_of<'a>(opening: &Opening<'a>) -> Option<&'a NodeObservation> {
+    let nodes = &opening.observation.kubernetes.as_ref()?.nodes;
+    let by_name = |name: &str| nodes.iter().find(|node| node.name == name);
+    let of_process = opening.process.and_then(|process| process.node.as_deref());
+    if let Some(node) = of_process.and_then(by_name) {
+        return Some(node);
+    }
+    let hosts: Vec<String> = opening
+        .target
+        .peer_urls
+        .iter()
+        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
+        .collect();
+    nodes
+        .iter()
+        .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
+        .or_else(|| by_name(opening.named))
+}
+
+/// A helper pod is a write, which etcd refuses while anybody's NOSPACE alarm stands.
+fn no_writes(opening: &Opening<'_>) -> Option<Refusal> {
+    let members = opening.observation.members.iter();
+    let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
+    alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
+    let refusal = Refusal::new(
+        "etcd takes no writes while a NOSPACE alarm stands, so that nothing can be done on a node through the API",
+        "compact, defragment and disarm first, as etcd-health says, or work on the node itself with `--via local`",
+    );
+    Some(Refusal {
+        id: "nospace".to_owned(),
+        ..refusal.with([Commands(opening.observation).health_command()])
+    })
+}
+
+/// The node's status, where it is ready. A kubelet that has just been started says for some seconds that it is
+/// not; one that is silent is nothing to wait for.
+async fn ready_node(
+    opening: &Opening<'_>,
+    node: &NodeObservation,
+    target: &Arc<KubeTarget>,
+) -> Result<NodeStatus, ShownError> {
+    let nodes: Api<Node> = Api::all(target.client.clone());
+    let mut patience = Patience::of(JUST_STARTED_SECONDS);
+    loop {
+        let object = patiently(target, "the node", || nodes.get(&node.name)).await?;
+        let status = object.status.unwrap_or_default();
+        let mut conditions = status.conditions.iter().flatten();
+        let ready = conditions.find(|condition| condition.type_ == "Ready");
+        let word = ready.map_or("Unknown", |condition| &condition.status);
+        if word == "True" {
+            return Ok(status);
+        }
+        if word == "Unknown" || !patience.lasts() {
+            let why = ready.and_then(|condition| condition.message.clone());
+            let refusal = not_ready(&node.name, &why.unwrap_or_default(), opening.removal());
+            return Err(NodeError::Refused(Box::new(refusal)).shown());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn open(
+    opening: &Opening<'_>,
+    node: &NodeObservation,
+    target: Arc<KubeTarget>,
+) -> Result<StaticPodNode, ShownError> {
+    if let Some(refusal) = no_writes(opening) {
+        return Err(NodeError::Refused(Box::new(refusal)).shown());
+    }
+    let status = ready_node(opening, node, &target).await?;
+    let architecture = status.node_info.map(|info| info.architecture);
+    let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
+    let program = opening.helper.program(&architecture).map_err(|why| {
+        ShownError::refused(why)
+            .hinted("give one for that architecture with `--helper-binary FILE`")
+    })?;
+    // What killed runs have left; the next run tries again where this one may not.
+    let _ = remove_ended(&target, NAMESPACE).await;
+    let seen = opening.observation.kubernetes.as_ref();
+    let watch = MirrorPod {
+        namespace: NAMESPACE.to_owned(),
+        name: format!("etcd-{}", node.name),
+        node: node.clone(),
+        nodes: seen.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
+        obstacle: OnceCell::new(),
+        run: RefCell::new(opening.run.to_owned()),
+        target: Arc::clone(&target),
+    };
+    let mirror = watch.get().await?;
+    let mirror = mirror.and_then(|pod| Manifest::of(pod, String::new()));
+    let settings = opening.settings;
+    let others = opening.observation.members.iter();
+    let image = settings
+        .helper_image
+        .clone()
+        .or_else(|| mirror.as_ref()?.image().map(str::to_owned))
+        .or_else(|| opening.process?.image.clone())
+        // Its pod is gone: the other control-plane nodes run the same.
+        .or_else(|| {
+            others
+                .filter_map(|m| m.process.as_ref()?.image.clone())
+                .next()
+        })
+        .ok_or_else(|| {
+            ShownError::usage("no image is known that lies on that node").hinted(
+                "name one with `--helper-image IMAGE` (any image does, also one without a shell)",
+            )
+        })?;
+    let mut folders = BTreeSet::from([names::ABOVE.to_owned()]);
+    if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
+        pod_hands::add(&mut folders, &on_node.folders);
+    }
+    let aside_dir: Vec<String> = opening.aside_dir.map(str::to_owned).into_iter().collect();
+    pod_hands::add(&mut folders, &aside_dir);
+    let hands = PodHands {
+        place: format!("static pod \"etcd\" on node {}", node.name),
+        node: node.name.clone(),
+        run: opening.run.to_owned(),
+        image,
+        may_pull: settings.helper_image.is_some(),
+        program,
+        folders: RefCell::new(folders),
+        target,
+    };
+    Ok(StaticPodNode::new(
+        &node.name,
+        Box::new(hands),
+        Box::new(watch),
+        opening.aside_dir,
+    ))
+}
+
+fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
+    let why = match why.trim_end_matches('.') {
+        "" => String::new(),
+        why => format!(" ({why})"),
+    };
+    let gone = removal.map(|removal| {
+        format!(
+            ". Where the machine is gone for good, remove the member with `{removal}`, `kubectl delete node \
+             {node}`, and join a new one with `kubeadm join --control-plane`"
+        )
+    });
+    Refusal {
+        id: "node-not-ready".to_owned(),
+        ..Refusal::new(
+            format!(
+                "node {node} is not ready{why}; its etcd may still run, and nothing can be done \
+                 there through the API"
+            ),
+            format!(
+                "see on the node whether its kubelet runs (`systemctl status kubelet`). Where it does, \
+                 work on the node itself with `--via local`: as kubeadm sets it up from 1.33 on, it speaks \
+                 to the API server of its own node, which is down with the etcd there. Where it does not, \
+                 bring it back first{}",
+                gone.unwrap_or_default()
+            ),
+        )
+    }
+}

@@ -1,0 +1,304 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A member's manifests on a node whose files are held in memory: whoever works there may die between
+//! any two effects.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use cluster::kubernetes::EtcdPod;
+use futures_util::future::LocalBoxFuture;
+use node_helper::Outcome;
+
+use super::names;
+use super::node::StaticPodNode;
+use super::own_api_server::ApiServers;
+use super::pod_watch::PodWatch;
+use crate::node::hands::HelperHands;
+use crate::node::words::is_new;
+use crate::node::{NewStart, NodeError};
+use crate::world::Obstacle;
+
+const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
+                   - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \
+                   volumeMounts:\n    - mountPath: /var/lib/etcd\n      name: data\n  volumes:\n  \
+                   - name: data\n    hostPath:\n      path: /var/lib/etcd\n";
+const STAMP: &str = "20261122T101530Z";
+const CONTENT: &str = "/content";
+const DATABASE: &str = "/var/lib/etcd/member/snap/db";
+
+/// The node, which outlives whoever works on it.
+#[derive(Default)]
+struct Disk {
+    files: RefCell<BTreeMap<String, String>>,
+    /// Whether a process of the tool holds the database.
+    is_held: Cell<bool>,
+}
+
+impl Disk {
+    fn new() -> Rc<Self> {
+        let disk = Self::default();
+        disk.put(&manifest(), OLD);
+        Rc::new(disk)
+    }
+
+    fn put(&self, path: &str, text: &str) {
+        let mut files = self.files.borrow_mut();
+        files.insert(path.to_owned(), text.to_owned());
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.files.borrow().keys().cloned().collect()
+    }
+
+    /// What the helper program does with one command, in its own words.
+    fn run(&self, words: &[&str]) -> String {
+        let mut files = self.files.borrow_mut();
+        let failed = |errno: i32| {
+            let did = words[0];
+            format!(r#"{{"did":"{did}","path":"","ok":false,"tried":"{did}","errno":{errno}}}"#)
+        };
+        match *words {
+            ["stat", path] => {
+                let kind = if path == names::FOLDER {
+                    "folder"
+                } else if files.contains_key(path) {
+                    "file"
+                } else {
+                    "absent"
+                };
+                format!(r#"{{"did":"stat","path":"{path}","kind":"{kind}","ok":true}}"#)
+            }
+            ["tree", folder, ..] => {
+                let within = |path: &&String| path.starts_with(&format!("{folder}/"));
+                let entry = |path| format!(r#"{{"did":"entry","path":"{path}","kind":"file"}}"#);
+                let entries: Vec<String> = files.keys().filter(within).map(entry).collect();
+                entries.join("\n")
+            }
+            ["read", path, ..] => match files.get(path) {
+                Some(text) => {
+                    let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+                    let bytes = text.len();
+                    format!(
+                        "{{\"did\":\"part\",\"path\":\"{path}\",\"hex\":\"{hex}\"}}\n\
+                         {{\"did\":\"read\",\"path\":\"{path}\",\"ok\":true,\"bytes\":{bytes}}}"
+                    )
+                }
+                None => {
+                    format!(r#"{{"did":"read","path":"{path}","ok":true,"bytes":0,"absent":true}}"#)
+                }
+            },
+            ["mkdir", path] => {
+                format!(r#"{{"did":"mkdir","path":"{path}","ok":true,"made":true}}"#)
+            }
+            ["rename", _, to] if files.contains_key(to) => failed(17),
+            ["rename", from, to] => match files.remove(from) {
+                Some(text) => {
+                    files.insert(to.to_owned(), text);
+                    format!(r#"{{"did":"rename","from":"{from}","to":"{to}","ok":true}}"#)
+                }
+                None => failed(2),
+            },
+            ["write", path, "--from", CONTENT, ..] => {
+                let text = files.get(CONTENT).cloned().unwrap();
+                files.insert(path.to_owned(), text);
+                format!(r#"{{"did":"write","path":"{path}","ok":true,"bytes":1}}"#)
+            }
+            ["lock", path, "--test"] => {
+                if self.is_held.get() {
+                    failed(11).replace("\"errno\"", "\"held_by_another\":true,\"errno\"")
+                } else {
+                    format!(r#"{{"did":"lock","path":"{path}","ok":true}}"#)
+                }
+            }
+            ["holders", .., last] => {
+                let found = u8::from(self.is_held.get());
+                if last == "--end" {
+                    self.is_held.set(false);
+                }
+                format!(r#"{{"did":"holders","ok":true,"found":{found}}}"#)
+            }
+            _ => panic!("{words:?}"),
+        }
+    }
+}
+
+/// Somebody who works there and dies after so many effects.
+struct Hands {
+    disk: Rc<Disk>,
+    left: Cell<usize>,
+}
+
+impl Hands {
+    fn dies(&self, command: &[&str]) -> bool {
+        let changes = ["mkdir", "rename", "write"].contains(&command[0]);
+        if !changes && !command.contains(&"--end") {
+            return false;
+        }
+        let left = self.left.get();
+        self.left.set(left.saturating_sub(1));
+        left == 0
+    }
+}
+
+impl HelperHands for Hands {
+    fn place(&self) -> &str {
+        "here"
+    }
+
+    fn run<'a>(
+        &'a self,
+        words: &'a [&'a str],
+        content: Option<&'a [u8]>,
+    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
+        Box::pin(async move {
+            if let Some(bytes) = content {
+                self.disk.put(CONTENT, std::str::from_utf8(bytes).unwrap());
+            }
+            let mut said = String::new();
+            for command in words.split(|word| *word == "--") {
+                if self.dies(command) {
+                    return Err(NodeError::Stopped);
+                }
+                let lines = self.disk.run(command);
+                said.push_str(&format!("{lines}\n"));
+                if lines.contains("\"ok\":false") {
+                    break;
+                }
+            }
+            Ok(node_helper::parse(&said).unwrap())
+        })
+    }
+
+    fn content_path(&self) -> &str {
+        CONTENT
+    }
+
+    fn program_version<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<String, NodeError>> {
+        Box::pin(async { Ok(String::new()) })
+    }
+
+    fn start_holder<'a>(
+        &'a self,
+        words: &'a [&'a str],
+    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
+        Box::pin(async move {
+            let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
+            let said = node_helper::parse(&self.disk.run(&test)).unwrap();
+            if matches!(said[..], [Outcome::Lock { .. }]) {
+                self.disk.is_held.set(true);
+            }
+            Ok(said)
+        })
+    }
+
+    fn holder_runs(&self) -> LocalBoxFuture<'_, Result<bool, NodeError>> {
+        Box::pin(super::holders::run(self))
+    }
+
+    fn end_holder(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(super::holders::end(self))
+    }
+}
+
+/// A kubelet that is done at once.
+struct Quick;
+
+impl PodWatch for Quick {
+    fn look(&self) -> LocalBoxFuture<'_, Result<Option<EtcdPod>, NodeError>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn log(&self, _: u32) -> LocalBoxFuture<'_, Result<Vec<String>, NodeError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn obstacle<'a>(&'a self, _: &'a ApiServers) -> LocalBoxFuture<'a, Option<Obstacle>> {
+        Box::pin(async { None })
+    }
+}
+
+fn manifest() -> String {
+    names::of_kubelet(names::FILE)
+}
+
+fn node(disk: &Rc<Disk>, effects: usize) -> StaticPodNode {
+    let hands = Hands {
+        disk: Rc::clone(disk),
+        left: Cell::new(effects),
+    };
+    StaticPodNode::new("n1", Box::new(hands), Box::new(Quick), None)
+}
+
+fn new_start() -> NewStart {
+    NewStart {
+        initial_cluster: "n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380".to_owned(),
+        removed: Vec::new(),
+    }
+}
+
+/// Stops and re-creates, each where it is not done.
+async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
+    let new = new_start();
+    let seen = node.manifests().await?;
+    let runs = seen.of_kubelet.first();
+    if runs.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &new)) {
+        return Ok(());
+    }
+    if !seen.is_held && seen.staged.is_none() {
+        node.bring_down().await?;
+    }
+    node.stage(&new, STAMP).await?;
+    node.move_in(names::FILE).await
+}
+
+#[tokio::test]
+async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work() {
+    let mut deaths = 0;
+    for effects in 0.. {
+        let disk = Disk::new();
+        disk.put(DATABASE, "data");
+        if replace(&node(&disk, effects)).await.is_ok() {
+            break;
+        }
+        deaths += 1;
+        replace(&node(&disk, usize::MAX)).await.unwrap();
+        let seen = node(&disk, usize::MAX).manifests().await.unwrap();
+        assert!(seen.obstacles.is_empty(), "{effects}: {:?}", seen.obstacles);
+        let (_, current) = seen.of_kubelet.first().unwrap();
+        assert!(is_new(&current.config().flags, &new_start()), "{effects}");
+        assert!(!seen.is_held, "{effects}");
+        // Nothing but the new one and, for good, the old one.
+        let kept = names::kept(STAMP);
+        let wanted = [CONTENT, &kept, &manifest(), DATABASE].map(str::to_owned);
+        assert_eq!(disk.names(), wanted, "{effects}");
+        assert_eq!(disk.files.borrow()[&kept], OLD, "{effects}");
+    }
+    assert!(deaths >= 6, "{deaths}");
+}
+
+#[tokio::test]
+async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
+    let disk = Disk::new();
+    disk.put(DATABASE, "data");
+    disk.is_held.set(true);
+    let began = Instant::now();
+    node(&disk, usize::MAX).bring_down().await.unwrap();
+    assert!(began.elapsed() < Duration::from_secs(10));
+    assert!(disk.is_held.get());
+}
+
+/// It would run with the old settings and without data: a new cluster, before which an API server stands.
+#[tokio::test]
+async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
+    let disk = Disk::new();
+    let node = node(&disk, usize::MAX);
+    node.bring_down().await.unwrap();
+    node.stage(&new_start(), STAMP).await.unwrap();
+    disk.put(&manifest(), OLD);
+    let refused = node.move_in(names::FILE).await.unwrap_err();
+    assert!(refused.to_string().contains("somebody has put a manifest"));
+    assert_eq!(disk.files.borrow()[&manifest()], OLD);
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use cluster::etcd::Endpoint;
+use jiff::Timestamp;
+
+use super::kind::Refusal;
+use crate::options::Options;
+use crate::world::{OwnCertificate, World};
+
+/// What the member shows to others, by its handshakes where it lives, and by its files, which tell it
+/// of a dead one, too.
+pub(super) fn check(world: &World, _: &Options) -> Option<Refusal> {
+    let why = shown(world).or_else(|| {
+        let certificates = &world.node.data.certificates;
+        certificates.iter().find_map(|own| fault(own, world))
+    })?;
+    Some(Refusal::new(
+        format!(
+            "the certificate of \"{}\" is not good: {why}",
+            world.target.name
+        ),
+        &*world.node.words.certificates,
+    ))
+}
+
+fn shown(world: &World) -> Option<String> {
+    let seen = world.target_seen()?;
+    let probes = [&seen.peer_tls, &seen.client_tls];
+    let mut shown = probes.iter().filter_map(|probe| probe.value());
+    shown.find_map(|tls| tls.verified.clone().err())
+}
+
+fn fault(own: &OwnCertificate, world: &World) -> Option<String> {
+    let urls = match own.setting.as_str() {
+        "peer-cert-file" => &world.target.peer_urls,
+        _ => &world.target.client_urls,
+    };
+    let https = urls.iter().filter(|url| url.starts_with("https://"));
+    let hosts: Vec<String> = https
+        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
+        .collect();
+    let (path, facts, now) = (&own.path, &own.facts, world.observation.taken_at);
+    if hosts.is_empty() {
+        return None;
+    }
+    if facts.not_after <= now {
+        return Some(format!("{path} expired on {}", day(facts.not_after)));
+    }
+    if facts.not_before > now {
+        return Some(format!(
+            "{path} is valid only from {} on",
+            day(facts.not_before)
+        ));
+    }
+    // Without any of these names it was never checked against one.
+    if facts.dns_names.is_empty() && facts.ip_addresses.is_empty() {
+        return None;
+    }
+    let missing = hosts.iter().find(|host| !facts.is_for(host))?;
+    let names: Vec<&str> = facts
+        .ip_addresses
+        .iter()
+        .chain(&facts.dns_names)
+        .map(String::as_str)
+        .collect();
+    Some(format!(
+        "{path} does not name {missing}, but {}",
+        names.join(", ")
+    ))
+}
+
+fn day(at: Timestamp) -> String {
+    at.strftime("%Y-%m-%d").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::refusals;
+    use crate::tests::made::{incident, options};
+    use crate::world::OwnCertificate;
+    use diagnosis::model::CertificateFacts;
+
+    fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
+        CertificateFacts {
+            subject: "CN=n2".to_owned(),
+            issuer: "CN=etcd-ca".to_owned(),
+            not_before: from.parse().unwrap(),
+            not_after: to.parse().unwrap(),
+            dns_names: vec!["localhost".to_owned()],
+            ip_addresses: addresses.iter().map(|a| (*a).to_owned()).collect(),
+            server_auth: Some(true),
+            client_auth: Some(true),
+            is_ca: false,
+            sha256: String::new(),
+        }
+    }
+
+    /// What is said of a dead member whose files hold this.
+    fn said(setting: &str, facts: CertificateFacts) -> Option<String> {
+        let mut world = incident();
+        world.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
+        world.node.words.certificates = "make it anew".to_owned();
+        world.node.data.certificates = vec![OwnCertificate {
+            setting: setting.to_owned(),
+            path: "/pki/it.crt".to_owned(),
+            facts,
+        }];
+        let mut all = refusals::check(&world, &options()).into_iter();
+        let refusal = all.find(|refusal| refusal.id == "certificate-address")?;
+        assert_eq!(refusal.remedy, "make it anew");
+        Some(refusal.sentence)
+    }
+
+    #[test]
+    fn a_dead_members_certificate_is_judged_by_its_file() {
+        let (from, to) = ("2026-01-01T00:00:00Z", "2027-01-01T00:00:00Z");
+        for setting in ["cert-file", "peer-cert-file"] {
+            let good = facts(&["127.0.0.1", "10.0.0.2"], from, to);
+            assert_eq!(said(setting, good), None);
+            let moved = said(setting, facts(&["10.0.0.9"], from, to)).unwrap();
+            assert!(
+                moved.ends_with("/pki/it.crt does not name 10.0.0.2, but 10.0.0.9, localhost"),
+                "{moved}"
+            );
+            let old = said(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
+            assert!(old.ends_with("expired on 2026-11-01"), "{old}");
+            let new = said(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
+            assert!(new.ends_with("only from 2026-12-01 on"), "{new}");
+        }
+    }
+}

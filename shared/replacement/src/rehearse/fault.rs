@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use containers::docker::Engine;
+
+use super::error::RehearsalError;
+use super::{damage, request, tar_file};
+
+/// What was done, in words.
+pub const WHAT: &str = "its database refers to one page twice: it panics at every start";
+
+/// How often it must have been started again to be a crash loop (`docs/replace.md`).
+const RESTARTS: u64 = 2;
+/// etcd walks the whole database before it finds the fault.
+const PATIENCE: Duration = Duration::from_secs(600);
+const PAUSE: Duration = Duration::from_millis(200);
+/// How long etcd may take to end in peace.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// Breaks a member as the incident did, and waits until it crash-loops. Returns the size of its
+/// database.
+pub async fn break_member(
+    engine: &Engine,
+    container: &str,
+    folder: &Path,
+) -> Result<u64, RehearsalError> {
+    let failed = |error: std::io::Error| RehearsalError::Break {
+        why: error.to_string(),
+    };
+    engine.stop_container(container, Some(GRACE)).await?;
+    let tar = folder.join("database.tar");
+    let snap = format!("{}/member/snap", request::DATA_DIR);
+    tar_file::fetch(engine, container, &format!("{snap}/db"), &tar).await?;
+    let (offset, bytes) = tar_file::place_of_file(&tar).map_err(failed)?;
+    damage::refer_twice(&tar, offset).map_err(failed)?;
+    // The very tar that came out goes back in: owner, mode and times stay.
+    let parts = tar_file::parts(File::open(&tar).map_err(failed)?);
+    engine
+        .put_archive_stream(container, &snap, parts, tar_file::DEADLINE)
+        .await?;
+    fs::remove_file(&tar).map_err(failed)?;
+    engine.start_container(container).await?;
+    let begun = Instant::now();
+    loop {
+        let inspect = engine.inspect_container(container).await?;
+        if inspect["RestartCount"].as_u64() >= Some(RESTARTS) {
+            return Ok(bytes);
+        }
+        if begun.elapsed() > PATIENCE {
+            let why = "its etcd runs all the same".to_owned();
+            return Err(RehearsalError::Break { why });
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

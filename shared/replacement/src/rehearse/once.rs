@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use containers::docker::Engine;
+use serde_json::Value;
+
+use super::error::RehearsalError;
+
+/// What a program said in a container that ran once.
+pub struct Said {
+    /// Exit code.
+    pub code: i64,
+    /// Its output, both streams, line by line.
+    pub text: String,
+}
+
+/// Lines of output that are kept.
+const LINES: u32 = 200;
+
+/// Runs the container that `request` describes until it ends, after `prepare` has had its way with
+/// it, and removes it.
+pub async fn once(
+    engine: &Engine,
+    request: &Value,
+    deadline: Duration,
+    prepare: impl AsyncFnOnce(&str) -> Result<(), RehearsalError>,
+) -> Result<Said, RehearsalError> {
+    let id = engine.create_container(None, request).await?.id;
+    let ran: Result<Said, RehearsalError> = async {
+        prepare(&id).await?;
+        engine.start_container(&id).await?;
+        let ended = engine.wait_container(&id, false, deadline).await?;
+        let lines = engine.logs_tail(&id, LINES, None).await?;
+        let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
+        Ok(Said {
+            code: ended.code,
+            text: lines.join("\n"),
+        })
+    }
+    .await;
+    let removed = engine.remove_container(&id, true, true).await;
+    let said = ran?;
+    removed?;
+    Ok(said)
+}

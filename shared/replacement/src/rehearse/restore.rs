@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::Path;
+
+use containers::docker::Engine;
+
+use super::error::RehearsalError;
+use super::once::{Said, once};
+use super::{names, request, tar_file};
+
+/// The name of the snapshot on its volume.
+const FILE: &str = "snapshot.db";
+
+/// Restores a snapshot into the empty volumes of all members, with the image's own etcdutl or
+/// etcdctl.
+pub async fn restore(
+    engine: &Engine,
+    id: &str,
+    image: &str,
+    members: usize,
+    snapshot: &Path,
+) -> Result<(), RehearsalError> {
+    let failed = |why: String| RehearsalError::Snapshot {
+        path: snapshot.display().to_string(),
+        why,
+    };
+    let volume = names::snapshot_volume(id);
+    engine.create_volume(&volume, (names::LABEL, id)).await?;
+    let mounted = request::mount(&volume, request::SNAPSHOT_VOLUME);
+    for number in 1..=members {
+        let name = names::member(id, number);
+        let mounts = [mounted.clone(), request::mount(&name, request::VOLUME)];
+        let mut said = Said {
+            code: -1,
+            text: String::new(),
+        };
+        // etcdutl came with 3.5 and etcdctl's own restore went with 3.6 (etcd CHANGELOG-3.5, 3.6).
+        for program in ["etcdutl", "etcdctl"] {
+            let words = [
+                program.to_owned(),
+                "snapshot".to_owned(),
+                "restore".to_owned(),
+                format!("{}/{FILE}", request::SNAPSHOT_VOLUME),
+                format!("--name={name}"),
+                format!("--data-dir={}", request::DATA_DIR),
+                format!(
+                    "--initial-cluster={}",
+                    request::initial_cluster(id, members)
+                ),
+                format!("--initial-cluster-token={}", request::token(id)),
+                format!(
+                    "--initial-advertise-peer-urls={}",
+                    request::peer_url(id, number)
+                ),
+            ];
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            let asked = request::once(id, image, &words, &mounts);
+            let is_first = number == 1 && program == "etcdutl";
+            let ran = once(engine, &asked, tar_file::DEADLINE, async |container| {
+                if !is_first {
+                    return Ok(());
+                }
+                let tar = tar_file::of_file(snapshot, FILE).map_err(|e| failed(e.to_string()))?;
+                let folder = request::SNAPSHOT_VOLUME;
+                let put = engine.put_archive_stream(container, folder, tar, tar_file::DEADLINE);
+                Ok(put.await?)
+            })
+            .await;
+            match ran {
+                Ok(ended) => said = ended,
+                // There is no such program in the image: the engine could not start it.
+                Err(RehearsalError::Engine(error)) if program == "etcdutl" => {
+                    said.text = error.to_string();
+                    continue;
+                }
+                Err(error) => return Err(error),
+            }
+            if said.code == 0 {
+                break;
+            }
+        }
+        if said.code != 0 {
+            return Err(failed(last_line(&said.text)));
+        }
+    }
+    engine.remove_volume(&volume).await?;
+    Ok(())
+}
+
+fn last_line(text: &str) -> String {
+    let line = text.lines().rev().find(|line| !line.trim().is_empty());
+    line.unwrap_or("no word of why").trim().to_owned()
+}

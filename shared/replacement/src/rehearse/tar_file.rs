@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::File;
+use std::io::{self, Cursor, Read, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use containers::docker::Engine;
+use futures_util::{Stream, StreamExt as _, stream};
+
+use super::error::RehearsalError;
+
+/// What is in memory at a time.
+const PART_BYTES: usize = 1 << 20;
+/// A database of etcd is at most some gigabytes.
+pub const DEADLINE: Duration = Duration::from_secs(1800);
+/// A tar is made of blocks of this size.
+const BLOCK_BYTES: u64 = 512;
+
+/// A tar of one file, made while it is read.
+pub fn of_file(
+    path: &Path,
+    name: &str,
+) -> io::Result<impl Stream<Item = io::Result<Bytes>> + Send + use<>> {
+    let file = File::open(path)?;
+    let size = file.metadata()?.len();
+    let mut header = tar::Header::new_gnu();
+    header.set_path(name)?;
+    header.set_size(size);
+    header.set_mode(0o600);
+    header.set_cksum();
+    let padding = size.next_multiple_of(BLOCK_BYTES) - size;
+    // Two empty blocks end it.
+    let end = vec![0; usize::try_from(padding + 2 * BLOCK_BYTES).unwrap_or_default()];
+    let head = Cursor::new(header.as_bytes().to_vec());
+    // No more than the header says, should the file grow meanwhile.
+    Ok(parts(head.chain(file.take(size)).chain(Cursor::new(end))))
+}
+
+/// A file of this machine in parts.
+pub fn parts(
+    mut reader: impl Read + Send + 'static,
+) -> impl Stream<Item = io::Result<Bytes>> + Send {
+    stream::poll_fn(move |_| {
+        let mut part = vec![0; PART_BYTES];
+        std::task::Poll::Ready(match reader.read(&mut part) {
+            Ok(0) => None,
+            Ok(count) => {
+                part.truncate(count);
+                Some(Ok(Bytes::from(part)))
+            }
+            Err(error) => Some(Err(error)),
+        })
+    })
+}
+
+/// Brings the tar of one file of a container here.
+pub async fn fetch(
+    engine: &Engine,
+    container: &str,
+    path: &str,
+    to: &Path,
+) -> Result<(), RehearsalError> {
+    let failed = |error: io::Error| RehearsalError::File {
+        path: to.display().to_string(),
+        why: error.to_string(),
+    };
+    let engine = engine.clone().with_deadline(DEADLINE);
+    let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
+    let mut file = File::create(to).map_err(failed)?;
+    while let Some(part) = stream.next().await {
+        file.write_all(&part?).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Where the one file of a tar begins in it, and its size.
+pub fn place_of_file(tar: &Path) -> io::Result<(u64, u64)> {
+    let mut archive = tar::Archive::new(File::open(tar)?);
+    let entry = archive
+        .entries()?
+        .next()
+        .ok_or_else(|| io::Error::other("it is empty"))??;
+    Ok((entry.raw_file_position(), entry.size()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_tar_made_on_the_way_is_one_that_others_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, tar) = (folder.path().join("f"), folder.path().join("t"));
+        for size in [0, 1, 512, 3_000_000] {
+            let content = vec![7_u8; size];
+            std::fs::write(&path, &content).unwrap();
+            let mut bytes = Vec::new();
+            let mut stream = std::pin::pin!(of_file(&path, "name").unwrap());
+            while let Some(part) = stream.next().await {
+                bytes.extend_from_slice(&part.unwrap());
+            }
+            std::fs::write(&tar, &bytes).unwrap();
+            let place = (BLOCK_BYTES, u64::try_from(size).unwrap());
+            assert_eq!(place_of_file(&tar).unwrap(), place);
+            let mut archive = tar::Archive::new(bytes.as_slice());
+            let mut entry = archive.entries().unwrap().next().unwrap().unwrap();
+            assert_eq!(entry.path().unwrap().to_str(), Some("name"));
+            let mut read = Vec::new();
+            entry.read_to_end(&mut read).unwrap();
+            assert_eq!(read, content);
+        }
+    }
+}

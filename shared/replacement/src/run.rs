@@ -1,0 +1,569 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Carrying a plan out: look, skip what is done, do the next step, look again.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use cluster::etcd::EtcdClient;
+use diagnosis::model::{ListedMember, MemberId};
+use diagnosis::rules::followed_leader;
+use jiff::Timestamp;
+
+use super::cluster::Cluster;
+use super::journal::{Event, Journal, Outcome};
+use super::lease::Lease;
+use super::node::{NewStart, NodeAccess, Saved};
+use super::options::Options;
+use super::patience::Patience;
+use super::refusals::{self, Refusal};
+use super::steps::{self, Facts, StepFailure, StepId};
+use super::take_back::put_back;
+use super::world::{Earlier, Target, World};
+use super::{etcd_lock, hashes};
+
+/// Between two looks.
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
+/// How many seconds and times it is looked again at what may pass by itself: an election takes up to twice the
+/// election timeout, which is 5 s on RKE's and kubespray's clusters.
+const PASSING: u32 = 15;
+/// How many seconds and times a removal is repeated whose answer did not come.
+const REMOVAL: u32 = 15;
+/// How many seconds it may take until a lost quorum shows, which a step has just failed by.
+const SHOWS: u32 = 5;
+/// What an election or a compaction causes for a moment.
+const MAY_PASS: &[&str] = &[
+    "quorum-lost",
+    "quorum-would-be-lost",
+    "change-would-be-refused",
+    "list-not-current",
+    "lists-differ",
+    "hash-unknown",
+];
+
+/// `20261122T101530Z`: sorts by time and is fit for file and container names.
+pub fn stamp(at: Timestamp) -> String {
+    at.strftime("%Y%m%dT%H%M%SZ").to_string()
+}
+
+/// A wish to stop, shared with whoever listens for Ctrl-C.
+#[derive(Clone, Debug, Default)]
+pub struct StopFlag(Rc<Cell<bool>>);
+
+impl StopFlag {
+    /// Stop after the effect that is under way.
+    pub fn stop(&self) {
+        self.0.set(true);
+    }
+
+    /// Whether to stop.
+    pub fn is_set(&self) -> bool {
+        self.0.get()
+    }
+}
+
+/// Everything that the steps work with.
+pub struct Context<'a> {
+    /// etcd.
+    pub cluster: &'a Cluster,
+    /// The target's node.
+    pub node: &'a dyn NodeAccess,
+    /// The user's choices.
+    pub options: &'a Options,
+    /// The journal.
+    pub journal: &'a Journal,
+    /// The terminal.
+    pub printer: Printer,
+    /// A wish to stop.
+    pub stop: StopFlag,
+    /// The run's id.
+    pub run: String,
+    /// Tells this process from every other one that works on the run.
+    pub token: String,
+    /// The tokens of those that are known to have ended.
+    pub ended: Vec<String>,
+    /// `user@machine`.
+    pub who: String,
+    /// When it began.
+    pub since: String,
+    /// The entry to remove, as it was when the run began.
+    pub old_id: Option<MemberId>,
+    /// What the journal knows.
+    pub facts: Facts,
+    /// The definition before.
+    pub saved: Option<Saved>,
+    /// The last look.
+    pub world: World,
+    /// The lease of the lock in etcd, and whom to ask to keep it alive.
+    pub lease: Rc<Lease>,
+    /// Which survivor to ask next.
+    pub turn: usize,
+    /// What the API server says of its readiness at the end, where a kubeconfig is in use: an error where it is
+    /// not ready.
+    pub api_server: Option<Result<String, String>>,
+}
+
+impl Context<'_> {
+    /// What goes on with this very run.
+    pub fn resume_command(&self) -> String {
+        self.options.resume_command(&self.world.target.name)
+    }
+
+    /// The user asked to stop.
+    pub fn stopped(&self) -> Result<(), StepFailure> {
+        if self.stop.is_set() {
+            Err(StepFailure::Stopped)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// A moment between two tries, unless the user asked to stop.
+    pub async fn pause(&mut self) -> Result<(), StepFailure> {
+        self.stopped()?;
+        self.turn += 1;
+        tokio::time::sleep(PAUSE).await;
+        self.stopped()
+    }
+
+    /// Looks at etcd and the node.
+    pub async fn look(&mut self) -> Result<(), StepFailure> {
+        self.look_at(false).await
+    }
+
+    /// Looks, HashKV included.
+    pub async fn look_with_hashes(&mut self) -> Result<(), StepFailure> {
+        self.look_at(true).await
+    }
+
+    /// Looks without believing anything that was seen of the node before.
+    pub async fn look_afresh(&mut self) -> Result<(), StepFailure> {
+        self.node.look_afresh();
+        self.look_at(true).await
+    }
+
+    /// The same without HashKV: every member reads its whole database for that, and no refusal is
+    /// checked after this look.
+    pub async fn look_at_effect(&mut self) -> Result<(), StepFailure> {
+        self.node.look_afresh();
+        self.look_at(false).await
+    }
+
+    async fn look_at(&mut self, hashes: bool) -> Result<(), StepFailure> {
+        let (observation, node) =
+            futures_util::join!(self.cluster.observe_members(hashes), self.node.observe());
+        self.world.observation = observation?;
+        self.world.node = node?;
+        self.world.earlier = Some(Earlier {
+            run: self.run.clone(),
+            old_id: self.old_id,
+        });
+        self.tell_lease_whom_to_ask();
+        Ok(())
+    }
+
+    /// The lease is kept alive through every other member, healthy at this moment or not: an election makes all
+    /// of them look unhealthy.
+    pub(super) fn tell_lease_whom_to_ask(&self) {
+        let others = self.world.others();
+        let endpoints = others.iter().filter_map(|peer| peer.seen.endpoint.clone());
+        *self.lease.endpoints.borrow_mut() = endpoints.collect();
+    }
+
+    /// Looks afresh and checks every refusal; what may be over in a moment is looked at again.
+    ///
+    /// # Errors
+    /// What stands against it.
+    pub async fn check_afresh(&mut self) -> Result<(), StepFailure> {
+        let mut patience = Patience::of(PASSING);
+        loop {
+            self.look_afresh().await?;
+            let checked = self.refuse_if_needed();
+            let may_pass = matches!(&checked, Err(StepFailure::Refused(refusals))
+                if refusals.iter().all(|refusal| may_pass(refusal, &self.world)));
+            if !may_pass || !patience.lasts() {
+                return checked;
+            }
+            self.pause().await?;
+        }
+    }
+
+    /// A member that this run added and that is broken in turn, or lost its data, is replaced in
+    /// the same run: what was saved and set aside of the one before does not count for it.
+    ///
+    /// # Errors
+    /// The journal cannot be written.
+    pub fn begin_again_if_needed(&mut self) -> Result<(), StepFailure> {
+        let Some(id) = self.world.id_to_remove() else {
+            return Ok(());
+        };
+        if Some(id) == self.old_id {
+            return Ok(());
+        }
+        self.printer.warning(&format!(
+            "member {id}, which took the old one's place, cannot go on with the data that it has: it is replaced in turn"
+        ));
+        self.journal.keep_earlier_definition(&self.facts.stamp)?;
+        let stamp = stamp(Timestamp::now());
+        self.journal.write(Event::BegunAgain {
+            old_id: id,
+            stamp: stamp.clone(),
+        })?;
+        self.old_id = Some(id);
+        self.saved = None;
+        self.facts = Facts {
+            snapshot_stamp: stamp.clone(),
+            stamp,
+            locked: self.facts.locked,
+            ..Facts::default()
+        };
+        self.world.earlier = Some(Earlier {
+            run: self.run.clone(),
+            old_id: self.old_id,
+        });
+        Ok(())
+    }
+
+    /// Removes a member, and believes it when the list behind a linearizable read no longer has it:
+    /// an answer that was lost, or somebody who was faster, is no failure.
+    ///
+    /// # Errors
+    /// It is still listed, or the list could not be read.
+    pub async fn remove_member(&mut self, id: MemberId) -> Result<(), StepFailure> {
+        let mut last = None;
+        let mut patience = Patience::of(REMOVAL);
+        while patience.lasts() {
+            self.still_ours().await?;
+            let endpoint = self.survivor_endpoint()?;
+            let answer = match self.cluster.client(&endpoint).await {
+                Ok(client) => client.member_remove(id).await.map(drop),
+                Err(error) => Err(error),
+            };
+            match self.current_list().await {
+                Ok(list) if list.iter().all(|member| member.id != id) => {
+                    return self.look().await;
+                }
+                Ok(_) => last = answer.err().map(Into::into),
+                Err(failure) => last = Some(failure),
+            }
+            self.pause().await?;
+        }
+        Err(last.unwrap_or_else(|| {
+            StepFailure::failed(format!("member {id} is still listed after its removal"))
+        }))
+    }
+
+    /// All refusals that stand, as a failure.
+    pub fn refuse_if_needed(&self) -> Result<(), StepFailure> {
+        let standing: Vec<Refusal> = refusals::check(&self.world, self.options)
+            .into_iter()
+            .filter(|refusal| !refusal.overridden)
+            .collect();
+        if standing.is_empty() {
+            Ok(())
+        } else {
+            Err(StepFailure::Refused(standing))
+        }
+    }
+
+    /// How the new start differs.
+    pub fn new_start(&self) -> NewStart {
+        NewStart {
+            initial_cluster: self.world.initial_cluster(),
+            removed: self.world.node.forbidden.clone(),
+        }
+    }
+
+    /// The saved definition.
+    pub fn saved(&self) -> Result<&Saved, StepFailure> {
+        self.saved.as_ref().ok_or_else(|| {
+            StepFailure::failed(
+                "the definition of the process was not saved: nothing to start it from",
+            )
+        })
+    }
+
+    /// The endpoint of a healthy member, another one at each turn.
+    pub fn survivor_endpoint(&self) -> Result<String, StepFailure> {
+        self.endpoint_at(self.turn)
+    }
+
+    /// The same for a later turn.
+    pub(super) fn endpoint_at(&self, turn: usize) -> Result<String, StepFailure> {
+        let mut survivors = self.world.survivors();
+        survivors.sort_by_key(|peer| {
+            std::cmp::Reverse(peer.seen.status.value().map(|s| s.raft_applied_index))
+        });
+        let endpoints: Vec<String> = survivors
+            .iter()
+            .filter_map(|peer| peer.seen.endpoint.clone())
+            .collect();
+        let count = endpoints.len().max(1);
+        endpoints
+            .into_iter()
+            .nth(turn % count)
+            .ok_or_else(|| self.no_survivor())
+    }
+
+    /// When the quorum goes, what a step fails with is an echo of that: the news is whom to bring back.
+    async fn with_its_cause(&mut self, failure: StepFailure) -> StepFailure {
+        let StepFailure::Failed(error) = failure else {
+            return failure;
+        };
+        // What it broke on may be the first sign.
+        let mut patience = Patience::of(SHOWS);
+        loop {
+            if let Ok(observation) = self.cluster.observe_members(false).await {
+                self.world.observation = observation;
+            }
+            let is_led = followed_leader(&self.world.observation).is_some();
+            if !is_led && self.world.survivors().is_empty() {
+                break;
+            }
+            if self.stop.is_set() || !patience.lasts() {
+                return StepFailure::Failed(error);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        match self.no_survivor() {
+            StepFailure::Failed(cause) if cause.message() != error.message() => {
+                let mut cause = cause.caused_by(error.message());
+                for hint in error.hints() {
+                    cause = cause.hinted(hint.clone());
+                }
+                StepFailure::Failed(Box::new(cause))
+            }
+            other => other,
+        }
+    }
+
+    /// Names the members that have to come back. Where none is known to be down it may be the way to them, and a
+    /// restart of one that lives would take the quorum away.
+    pub(super) fn no_survivor(&self) -> StepFailure {
+        let resume = self.resume_command();
+        let down = self.world.to_bring_back();
+        let error = if down.is_empty() {
+            let others = self.world.others();
+            let others = others
+                .iter()
+                .map(|peer| format!("\"{}\"", peer.listed.label()));
+            let others: Vec<String> = others.collect();
+            ShownError::failed(
+                "no member confirms a read from here, and it may be the way there that fails",
+            )
+            .hinted(format!(
+                "see on their nodes whether {} run, start only those that do not, then go on with `{resume}`",
+                others.join(" and ")
+            ))
+        } else {
+            let down = down.iter().map(|peer| {
+                let reason = peer.health.reason().unwrap_or("not healthy");
+                format!("\"{}\" ({reason})", peer.listed.label())
+            });
+            let down: Vec<String> = down.collect();
+            ShownError::failed(format!(
+                "no healthy member is left to speak to: {}",
+                down.join(", ")
+            ))
+            .hinted(format!(
+                "bring one of them back, then go on with `{resume}`"
+            ))
+        };
+        StepFailure::Failed(Box::new(error))
+    }
+
+    /// A client of a healthy member.
+    pub(super) async fn survivor(&self) -> Result<EtcdClient, StepFailure> {
+        self.survivor_after(0).await
+    }
+
+    /// A client of another healthy member, after so many could not be asked.
+    pub(super) async fn survivor_after(&self, failed: usize) -> Result<EtcdClient, StepFailure> {
+        let endpoint = self.endpoint_at(self.turn + failed)?;
+        Ok(self.cluster.client(&endpoint).await?)
+    }
+
+    /// The member list that is current: a linearizable read on an endpoint, then its list, then
+    /// every survivor's compared with it. 3.4 answers the list from its own memory even when it
+    /// is cut off, so the read before it is what makes it current.
+    pub async fn current_list(&self) -> Result<Vec<ListedMember>, StepFailure> {
+        let client = self.survivor().await?;
+        let read = client.read(false).await?;
+        if Some(read.header.cluster_id) != self.world.observation.cluster_id {
+            return Err(StepFailure::failed(format!(
+                "{} answers for another cluster, {}",
+                client.endpoint(),
+                read.header.cluster_id
+            )));
+        }
+        let (_, list) = client.member_list(true).await?;
+        let ids = |list: &[ListedMember]| {
+            let mut ids: Vec<MemberId> = list.iter().map(|member| member.id).collect();
+            ids.sort_unstable();
+            ids
+        };
+        for peer in self.world.survivors() {
+            let Some(endpoint) = &peer.seen.endpoint else {
+                continue;
+            };
+            let other = self.cluster.client(endpoint).await?;
+            other.read(false).await?;
+            let (_, theirs) = other.member_list(true).await?;
+            if ids(&theirs) != ids(&list) {
+                return Err(StepFailure::failed(format!(
+                    "the member lists of {} and {endpoint} differ",
+                    client.endpoint()
+                )));
+            }
+        }
+        Ok(list)
+    }
+
+    /// Promotes a learner through the leader.
+    pub async fn promote(&self, id: MemberId) -> Result<(), StepFailure> {
+        self.still_ours().await?;
+        let leader = self.world.leader();
+        let endpoint = self
+            .world
+            .survivors()
+            .into_iter()
+            .find(|peer| Some(peer.listed.id) == leader)
+            .and_then(|peer| peer.seen.endpoint.clone());
+        let client = match endpoint {
+            Some(endpoint) => self.cluster.client(&endpoint).await?,
+            None => self.survivor().await?,
+        };
+        client.member_promote(id).await?;
+        Ok(())
+    }
+}
+
+/// Whether a refusal may be over in a moment. A target that is replaced because its data differs
+/// looks healthy while its hash cannot be compared.
+pub(super) fn may_pass(refusal: &Refusal, world: &World) -> bool {
+    let target = world.entry().map(|entry| entry.id);
+    let is_hopeless = refusal.id == "hash-unknown" && hashes::take_too_long(world);
+    (MAY_PASS.contains(&refusal.id.as_str()) && !is_hopeless)
+        || (refusal.id == "target-healthy"
+            && target.is_some_and(|id| !hashes::is_compared(world, id)))
+}
+
+/// Puts the first world together.
+///
+/// # Errors
+/// The node could not be looked at.
+pub async fn first_world(
+    cluster: &Cluster,
+    node: &dyn NodeAccess,
+    observation: diagnosis::model::Observation,
+    mut target: Target,
+    earlier: Option<Earlier>,
+) -> Result<World, ShownError> {
+    let view = node.observe().await?;
+    super::target::complete(&mut target, &view.settings);
+    let mut world = World {
+        observation,
+        target,
+        node: view,
+        foreign_lock: None,
+        earlier,
+    };
+    let endpoint = world
+        .most_advanced()
+        .and_then(|peer| peer.seen.endpoint.clone());
+    if let Some(endpoint) = endpoint
+        && let Ok(client) = cluster.client(&endpoint).await
+        && let Ok(Some(holder)) = etcd_lock::holder(&client).await
+    {
+        let ours = world.earlier.as_ref().map(|earlier| earlier.run.as_str());
+        if Some(holder.run.as_str()) != ours {
+            world.foreign_lock = Some(holder);
+        }
+    }
+    Ok(world)
+}
+
+/// Where and why a run ended before its end.
+#[derive(Debug)]
+pub struct Ended {
+    /// The step that did not get done.
+    pub step: StepId,
+    /// Why.
+    pub failure: StepFailure,
+    /// Whether everything is as it was before the run.
+    pub is_as_before: bool,
+}
+
+/// Does every step that is not done yet.
+///
+/// # Errors
+/// The step that did not get done and why. What was refused before anything that lasts is put
+/// back as it was.
+pub async fn execute(context: &mut Context<'_>) -> Result<(), Ended> {
+    let (lease, cluster) = (Rc::clone(&context.lease), context.cluster);
+    tokio::select! {
+        done = every_step(context) => done,
+        never = lease.keep_alive(cluster) => match never {},
+    }
+}
+
+async fn every_step(context: &mut Context<'_>) -> Result<(), Ended> {
+    let ended = |step, failure, is_as_before| Ended {
+        step,
+        failure,
+        is_as_before,
+    };
+    for step in steps::ALL {
+        let id = step.id();
+        if step.is_done(&context.world, &context.facts, context.options) {
+            context.printer.note(&format!("{id:>11}  nothing to do"));
+            continue;
+        }
+        let began = std::time::Instant::now();
+        let journal = context.journal;
+        let done = async {
+            context.stopped()?;
+            journal.write(Event::Step { step: id })?;
+            context.facts.furthest = context.facts.furthest.max(Some(id));
+            step.run(context).await?;
+            journal.write(Event::Done { step: id })?;
+            Ok::<(), StepFailure>(())
+        }
+        .await;
+        match done {
+            Ok(()) => context.printer.note(&format!(
+                "{id:>11}  done in {:.1} s",
+                began.elapsed().as_secs_f64()
+            )),
+            Err(StepFailure::Refused(refusals)) => {
+                return Err(match put_back(context).await {
+                    Ok(is_as_before) => ended(id, StepFailure::Refused(refusals), is_as_before),
+                    Err(failure) => {
+                        let failure = context.with_its_cause(failure).await;
+                        ended(id, failure, false)
+                    }
+                });
+            }
+            Err(failure) => {
+                let failure = context.with_its_cause(failure).await;
+                return Err(ended(id, failure, false));
+            }
+        }
+    }
+    finish(context)
+        .await
+        .map_err(|failure| ended(StepId::Verify, failure, false))
+}
+
+async fn finish(context: &mut Context<'_>) -> Result<(), StepFailure> {
+    // The lock file and the helpers may be another process's by now.
+    context.refuse_if_lost().await?;
+    context.release().await?;
+    context.journal.write(Event::Finished {
+        outcome: Outcome::Replaced,
+    })?;
+    Ok(())
+}

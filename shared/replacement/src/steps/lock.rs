@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use futures_util::future::LocalBoxFuture;
+
+use super::step::{Facts, Step, StepFailure, StepId, StepText};
+use crate::etcd_lock;
+use crate::node::NodeAccess;
+use crate::options::Options;
+use crate::run::Context;
+use crate::world::World;
+
+/// Step 2.
+pub struct Lock;
+
+impl Step for Lock {
+    fn id(&self) -> StepId {
+        StepId::Lock
+    }
+
+    fn is_done(&self, _: &World, facts: &Facts, _: &Options) -> bool {
+        facts.locked
+    }
+
+    fn describe(&self, world: &World, _: &Facts, _: &Options, _: &dyn NodeAccess) -> StepText {
+        StepText {
+            effect: format!(
+                "writes the leased key \"{}\" into etcd and a lock file beside the data in \
+                 \"{}\", so that no other replacement can begin; both go again at the end",
+                etcd_lock::KEY,
+                world.node.data.data_dir
+            ),
+            commands: Vec::new(),
+        }
+    }
+
+    fn run<'a>(
+        &'a self,
+        context: &'a mut Context<'_>,
+    ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
+        Box::pin(context.take_locks())
+    }
+}

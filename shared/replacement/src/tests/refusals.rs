@@ -1,0 +1,498 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use cluster::access::process_from_inspect;
+use diagnosis::model::{
+    Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
+    ProbeErrorKind, ProcessObservation, Version,
+};
+
+use super::made::{CLUSTER, dead, header, healthy, id, incident, listed, options, world};
+use crate::node::RunRecord;
+use crate::options::Options;
+use crate::refusals::{ALL, check};
+use crate::run::may_pass;
+use crate::world::{AsideView, Earlier, LockHolder, Obstacle, RuntimeState, WalIdentity, World};
+
+fn ids(world: &World) -> Vec<String> {
+    check(world, &options())
+        .into_iter()
+        .map(|refusal| refusal.id)
+        .collect()
+}
+
+fn with_hash(number: u64, hash: u32) -> MemberObservation {
+    let mut member = healthy(number);
+    member.hash_kv = Probe::answered(
+        HashKv {
+            header: header(number),
+            revision: 100,
+            hash,
+            compact_revision: 1,
+        },
+        Duration::ZERO,
+    );
+    member
+}
+
+#[test]
+fn ids_and_flags_are_unique_and_said_in_words() {
+    let all: Vec<_> = ALL.iter().flat_map(|family| family.iter()).collect();
+    for (at, kind) in all.iter().enumerate() {
+        assert!(!kind.title.is_empty() && !kind.why.is_empty());
+        for other in all.iter().skip(at + 1) {
+            assert_ne!(kind.id, other.id);
+            assert!(kind.override_flag.is_none() || kind.override_flag != other.override_flag);
+        }
+    }
+}
+
+#[test]
+fn the_incident_is_refused_by_nothing() {
+    assert_eq!(ids(&incident()), Vec::<String>::new());
+}
+
+#[test]
+fn each_world_is_refused_for_its_own_reason() {
+    let with = |change: &dyn Fn(&mut World)| {
+        let mut world = incident();
+        change(&mut world);
+        ids(&world)
+    };
+    let cases: Vec<(&str, Vec<String>)> = vec![
+        (
+            "single-member",
+            ids(&{
+                let mut alone = world(vec![dead(2)]);
+                alone.observation.list_source = ListSource::Linearizable {
+                    member: "etcd-n2".to_owned(),
+                };
+                alone
+            }),
+        ),
+        ("quorum-lost", ids(&world(vec![dead(1), dead(2), dead(3)]))),
+        (
+            "list-not-current",
+            with(&|w| {
+                w.observation.list_source = ListSource::Serializable {
+                    member: "etcd-n1".to_owned(),
+                }
+            }),
+        ),
+        (
+            "quorum-would-be-lost",
+            ids(&world(vec![healthy(1), dead(2), dead(3)])),
+        ),
+        (
+            "unstarted-member",
+            with(&|w| {
+                let mut stranger = dead(4);
+                stranger.listed = Some(ListedMember {
+                    name: String::new(),
+                    client_urls: Vec::new(),
+                    is_learner: true,
+                    ..listed(4)
+                });
+                w.observation.members.push(stranger);
+            }),
+        ),
+        (
+            "another-learner",
+            with(&|w| {
+                let mut learner = healthy(4);
+                if let Some(listed) = &mut learner.listed {
+                    listed.is_learner = true;
+                }
+                w.observation.members.push(learner);
+            }),
+        ),
+        (
+            "duplicate-names",
+            with(&|w| {
+                if let Some(listed) = &mut w.observation.members[2].listed {
+                    listed.name = "etcd-n1".to_owned();
+                }
+            }),
+        ),
+        (
+            "nospace",
+            with(&|w| {
+                let alarm = Alarm {
+                    member_id: id(1),
+                    kind: AlarmKind::NoSpace,
+                };
+                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+            }),
+        ),
+        (
+            "corrupt-survivor",
+            with(&|w| {
+                let alarm = Alarm {
+                    member_id: id(3),
+                    kind: AlarmKind::Corrupt,
+                };
+                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+            }),
+        ),
+        (
+            "hash-unequal",
+            ids(&world(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
+        ),
+        (
+            "hash-unknown",
+            with(&|w| w.observation.members[2].hash_kv = Probe::NotTried),
+        ),
+        (
+            "image-too-old",
+            with(&|w| w.node.etcd_version = Some(Version::new(3, 3, 27))),
+        ),
+        (
+            "image-too-new",
+            with(&|w| w.node.etcd_version = Some(Version::new(3, 6, 1))),
+        ),
+        (
+            "image-version-unknown",
+            with(&|w| w.node.etcd_version = None),
+        ),
+        ("no-room", with(&|w| w.node.data.free_bytes = 1_000_000)),
+        (
+            "another-replace",
+            with(&|w| {
+                w.foreign_lock = Some(LockHolder {
+                    run: "theirs".to_owned(),
+                    ..LockHolder::default()
+                })
+            }),
+        ),
+        (
+            "not-the-member",
+            with(&|w| w.target.name = "etcd-n7".to_owned()),
+        ),
+        (
+            "data-symlink",
+            with(&|w| {
+                w.node.obstacles.push(Obstacle {
+                    refusal: "data-symlink".to_owned(),
+                    sentence: "it is a link".to_owned(),
+                    remedy: "mount the folder".to_owned(),
+                })
+            }),
+        ),
+        (
+            "process-absent",
+            with(&|w| {
+                w.node.runtime = RuntimeState::Absent;
+                w.node.has_current = false;
+            }),
+        ),
+    ];
+    for (want, got) in cases {
+        assert!(got.iter().any(|id| id == want), "{want}: {got:?}");
+    }
+}
+
+/// A firewall between this machine and a follower that works is no reason to replace it.
+#[test]
+fn a_running_member_that_is_merely_out_of_reach_is_left_alone() {
+    let mut world = incident();
+    world.node.runtime = RuntimeState::Running;
+    let silent = |kind| Probe::failed(kind, "silent");
+    world.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
+    assert_eq!(ids(&world), ["target-healthy"]);
+    // One that takes connections and answers none of them hangs.
+    for kind in [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout] {
+        world.observation.members[1].linearizable_read = silent(kind);
+        assert_eq!(ids(&world), Vec::<String>::new(), "{kind:?}");
+    }
+}
+
+/// While one of two is stopped and still listed the other has no quorum, and the API server no etcd.
+#[test]
+fn one_of_two_cannot_be_stopped_while_the_cluster_works() {
+    let mut two = world(vec![healthy(1), healthy(2)]);
+    two.node.runtime = RuntimeState::Running;
+    let found = ids(&two);
+    assert!(
+        found.contains(&"quorum-would-be-lost".to_owned()),
+        "{found:?}"
+    );
+    let three = world(vec![healthy(1), healthy(2), healthy(3)]);
+    let found = ids(&three);
+    assert!(
+        !found.contains(&"quorum-would-be-lost".to_owned()),
+        "{found:?}"
+    );
+}
+
+/// The alarm of the member that was removed: the verification disarms it.
+#[test]
+fn an_alarm_of_a_member_that_is_gone_keeps_nobody_waiting() {
+    let mut removed = world(vec![healthy(1), healthy(3)]);
+    let alarm = Alarm {
+        member_id: id(2),
+        kind: AlarmKind::NoSpace,
+    };
+    removed.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+    let found = ids(&removed);
+    assert!(!found.contains(&"nospace".to_owned()), "{found:?}");
+}
+
+/// `on-failure:5` gives up: a new member that is broken, too, is then merely stopped.
+#[test]
+fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
+    let mut world = incident();
+    world.earlier = Some(Earlier {
+        run: "r".to_owned(),
+        old_id: Some(id(9)),
+    });
+    world.node.runtime = RuntimeState::Stopped;
+    assert_eq!(world.id_to_remove(), None, "it is to be started");
+    world.node.last_words = Some("panic: freepages: failed to get all reachable pages".to_owned());
+    assert_eq!(world.id_to_remove(), Some(id(2)));
+}
+
+#[test]
+fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
+    let mut world = incident();
+    world.node.data.wal_free_bytes = Some(100_000_000);
+    assert_eq!(ids(&world), ["no-room"]);
+    world.node.data.wal_free_bytes = Some(200_000_000);
+    assert_eq!(ids(&world), Vec::<String>::new());
+}
+
+/// The room that the old data leaves counts where it leaves; and a folder that it went to is no ground to
+/// keep the new member waiting.
+#[test]
+fn another_folder_for_the_old_data_makes_room() {
+    let mut full = incident();
+    full.node.data.free_bytes = 0;
+    assert_eq!(ids(&full), ["no-room"]);
+    full.node.data.aside = Some(AsideView {
+        folder: "/mnt/b".to_owned(),
+        takes_bytes: 300_000_000,
+        frees_bytes: 200_000_000,
+    });
+    assert_eq!(ids(&full), Vec::<String>::new());
+    full.node.obstacles.push(Obstacle {
+        refusal: "aside-dir".to_owned(),
+        sentence: "it is not there".to_owned(),
+        remedy: "make it".to_owned(),
+    });
+    assert_eq!(ids(&full), ["aside-dir"]);
+
+    let mut unstarted = dead(2);
+    if let Some(listed) = &mut unstarted.listed {
+        listed.name = String::new();
+    }
+    full.observation.members[1] = unstarted;
+    assert!(full.data_is_the_entrys());
+    assert_eq!(ids(&full), ["no-room"], "nothing leaves any more");
+    // What the new member has received has its room already.
+    full.node.data.free_bytes = 60_000_000;
+    assert_eq!(ids(&full), Vec::<String>::new());
+}
+
+fn flags(world: &mut World, words: &[&str]) {
+    let name = ["etcd", "--name=etcd-n2"];
+    world.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
+}
+
+/// kubespray's etcd-events on the same nodes: healthy, while the target is etcd's. Its data was made by its own
+/// flags, as that of a member which was started wrongly.
+#[test]
+fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
+    let mut stranger = incident();
+    stranger.target.peer_urls = vec!["https://10.0.0.2:2382".to_owned()];
+    let events = "--initial-cluster=etcd-n2=https://10.0.0.2:2382,etcd-n1=https://10.0.0.1:2382";
+    flags(
+        &mut stranger,
+        &[
+            "--initial-advertise-peer-urls=https://10.0.0.2:2382",
+            events,
+        ],
+    );
+    stranger.node.data.identity = Some(WalIdentity {
+        member: id(2),
+        cluster: stranger.node.own_bootstrap_cluster().unwrap(),
+    });
+    // This cluster has one of its name, and then none.
+    let refusal = check(&stranger, &options()).remove(0);
+    assert!(refusal.sentence.contains("is no member of"), "{refusal:?}");
+    assert_eq!(refusal.id, "not-the-member");
+    stranger.observation.members.remove(1);
+    assert_eq!(ids(&stranger), ["not-the-member"]);
+    stranger.node.data.identity = None;
+    stranger.earlier = Some(Earlier {
+        run: "r".to_owned(),
+        old_id: Some(id(2)),
+    });
+    assert_eq!(ids(&stranger), ["not-the-member"]);
+    // A run that set its data aside had seen whose it was.
+    stranger.node.lock = Some(LockHolder {
+        run: "r".to_owned(),
+        ..LockHolder::default()
+    });
+    assert_eq!(ids(&stranger), Vec::<String>::new());
+    (stranger.node.lock, stranger.earlier) = (None, None);
+    // Its data is this cluster's: then its list is merely old.
+    stranger.node.data.identity = Some(WalIdentity {
+        member: id(2),
+        cluster: CLUSTER,
+    });
+    assert_eq!(ids(&stranger), Vec::<String>::new());
+}
+
+/// Removed by hand, wiped, and started as a cluster of its own: that is to be cured where all else speaks for it.
+#[test]
+fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
+    let lost = |url: &str, token: &str| {
+        let mut lost = world(vec![healthy(1), healthy(3)]);
+        let list = format!("--initial-cluster=etcd-n2={url}");
+        lost.target.peer_urls = vec![url.to_owned()];
+        let own = format!("--initial-advertise-peer-urls={url}");
+        let token = format!("--initial-cluster-token={token}");
+        flags(&mut lost, &[&own, &list, &token]);
+        lost.node.data.identity = None;
+        for member in &mut lost.observation.members {
+            let words = [
+                "etcd",
+                "--initial-cluster=a=b",
+                "--initial-cluster-token=k8s",
+            ];
+            member.process = Some(ProcessObservation {
+                config: EtcdConfig::from_command(words, []),
+                ..process_from_inspect(&serde_json::Value::Null, "here")
+            });
+        }
+        ids(&lost)
+    };
+    assert_eq!(lost("https://10.0.0.2:2380", "k8s"), Vec::<String>::new());
+    assert_eq!(lost("https://10.0.0.2:2380", "events"), ["not-the-member"]);
+    assert_eq!(lost("https://10.0.0.2:2382", "k8s"), ["not-the-member"]);
+}
+
+fn of_version(mut world: World, version: &str) -> World {
+    for member in &mut world.observation.members {
+        if let Some(mut status) = member.status.value().cloned() {
+            status.version = version.to_owned();
+            member.status = Probe::answered(status, Duration::ZERO);
+        }
+    }
+    world.node.etcd_version = version.parse().ok();
+    world
+}
+
+/// Two voters of which one never started are a cluster that stands still for good.
+#[test]
+fn a_second_voter_is_not_added_beside_a_single_one() {
+    // The dead one of two was removed by hand.
+    let alone = |version| of_version(world(vec![healthy(1)]), version);
+    for learners_are_safe in ["3.4.23", "3.5.30"] {
+        assert_eq!(ids(&alone(learners_are_safe)), Vec::<String>::new());
+    }
+    assert_eq!(ids(&alone("3.5.16")), ["voter-beside-one"]);
+    let by_choice = Options {
+        no_learner: true,
+        ..options()
+    };
+    let refusals = check(&alone("3.5.30"), &by_choice);
+    assert!(refusals[0].remedy.contains("--no-learner"), "{refusals:?}");
+    // Overridden it still is no voter that is added.
+    let overridden = Options {
+        overridden: vec!["voter-beside-one".to_owned()],
+        ..options()
+    };
+    assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
+    assert!(alone("3.5.16").adds_learner(&overridden));
+    let three = of_version(incident(), "3.5.16");
+    assert_eq!(ids(&three), Vec::<String>::new());
+    assert!(!three.adds_learner(&overridden));
+}
+
+/// Three that follow one leader and answer too late are a slow cluster, and nothing to start over from.
+#[test]
+fn a_slow_cluster_is_not_called_one_without_quorum() {
+    let mut slow = world(vec![healthy(1), healthy(2), healthy(3)]);
+    for member in &mut slow.observation.members {
+        member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "too late");
+    }
+    let refusals = check(&slow, &options());
+    let refusal = refusals.iter().find(|r| r.id == "quorum-lost").unwrap();
+    assert!(refusal.sentence.contains("too slow"), "{refusal:?}");
+    assert!(refusal.steps.is_empty(), "{refusal:?}");
+}
+
+/// Who adds members to one that still has the flag loses them at its next restart.
+#[test]
+fn the_forced_new_cluster_starts_again_without_its_flag_before_anything_is_added() {
+    let mut lost = world(vec![healthy(1), dead(2), dead(3)]);
+    lost.observation.members[0].linearizable_read =
+        Probe::failed(ProbeErrorKind::NoAnswer, "no leader");
+    let refusals = check(&lost, &options());
+    let refusal = refusals.iter().find(|r| r.id == "quorum-lost").unwrap();
+    let at = |text: &str| refusal.steps.iter().position(|step| step.contains(text));
+    let (with, without) = (at("alone with `--force"), at("again without `--force"));
+    assert!(at("snapshot save") < with && with < without, "{refusal:?}");
+    assert!(without < at("add the others"), "{refusal:?}");
+}
+
+#[test]
+fn three_five_zero_is_refused_and_three_five_one_is_not() {
+    let of = |version| ids(&of_version(incident(), version));
+    assert_eq!(of("3.5.0"), ["etcd-3.5.0"]);
+    assert_eq!(of("3.5.1"), Vec::<String>::new());
+}
+
+#[test]
+fn a_healthy_target_is_refused_unless_its_data_differs_or_it_is_overridden() {
+    let mut healthy_world = world(vec![healthy(1), healthy(2), healthy(3)]);
+    healthy_world.node.runtime = RuntimeState::Running;
+    assert_eq!(ids(&healthy_world), ["target-healthy"]);
+
+    let mut diverged = world(vec![with_hash(1, 7), with_hash(2, 8), with_hash(3, 7)]);
+    diverged.node.runtime = RuntimeState::Running;
+    assert_eq!(ids(&diverged), Vec::<String>::new());
+
+    let mut options = options();
+    options.overridden = vec!["target-healthy".to_owned()];
+    let refusals = check(&healthy_world, &options);
+    assert!(refusals.iter().all(|refusal| refusal.overridden));
+}
+
+#[test]
+fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
+    let five = |version: &str| {
+        let world = world(vec![healthy(1), dead(2), healthy(3), healthy(4), dead(5)]);
+        check(&of_version(world, version), &options())
+    };
+    let old = five("3.4.23");
+    assert_eq!(old.len(), 1, "{old:?}");
+    assert_eq!(old[0].id, "change-would-be-refused");
+    assert!(old[0].sentence.contains("etcd-n5"), "it is named: {old:?}");
+    assert_eq!(five("3.5.30"), []);
+}
+
+/// The target led and was stopped: for a moment a survivor may not confirm a read. All that is refused
+/// then passes with it, and the target must not be put back at once.
+#[test]
+fn all_that_a_survivors_silence_causes_may_pass() {
+    let world = world(vec![healthy(1), dead(2), dead(3)]);
+    let refusals = check(&world, &options());
+    assert!(refusals.len() > 1, "{refusals:?}");
+    for refusal in refusals {
+        assert!(may_pass(&refusal, &world), "{refusal:?}");
+    }
+}
+
+/// Killed before anything was recorded, on a machine that is gone: nobody can resume it.
+#[test]
+fn the_lock_file_of_a_run_without_a_record_is_named_and_another_is_not() {
+    let mut world = incident();
+    world.node.lock = Some(LockHolder::default());
+    let remedy = |world: &World| check(world, &options()).remove(0).remedy;
+    let file = "\"/var/lib/etcd/.kubectl-etcd-replace.lock\"";
+    assert!(remedy(&world).contains(file), "{}", remedy(&world));
+    world.node.record = Some(RunRecord::default());
+    assert!(!remedy(&world).contains(file), "{}", remedy(&world));
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
+
+use super::made::{dead, healthy, id, options, world};
+use crate::steps::{awaited, fault, stale_alarms};
+use crate::world::World;
+
+fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> World {
+    let mut world = world(vec![healthy(1), healthy(2), healthy(3)]);
+    let alarms: Vec<Alarm> = alarms
+        .iter()
+        .map(|(member_id, kind)| Alarm {
+            member_id: *member_id,
+            kind: *kind,
+        })
+        .collect();
+    for member in &mut world.observation.members {
+        member.alarms = Probe::answered(alarms.clone(), Duration::ZERO);
+    }
+    world
+}
+
+/// Each of them keeps the cluster read-only, whoever raised it.
+#[test]
+fn every_alarm_of_a_member_that_is_gone_is_disarmed_and_no_other() {
+    let (gone, nobody) = (id(8), MemberId(0));
+    let all = [
+        (gone, AlarmKind::Corrupt),
+        (gone, AlarmKind::NoSpace),
+        (id(9), AlarmKind::Corrupt),
+        (id(3), AlarmKind::Corrupt),
+        (nobody, AlarmKind::Corrupt),
+    ];
+    let stale: Vec<_> = stale_alarms(&alarmed(&all))
+        .iter()
+        .map(|alarm| (alarm.member_id, alarm.kind))
+        .collect();
+    assert_eq!(stale, all[..3]);
+}
+
+#[test]
+fn a_cluster_with_an_alarm_is_not_done() {
+    assert!(fault(&alarmed(&[]), &options()).is_none());
+    for (member, says) in [
+        (id(3), "replace node etcd-n3"),
+        (MemberId(0), "alarm disarm"),
+    ] {
+        let fault = fault(&alarmed(&[(member, AlarmKind::Corrupt)]), &options()).unwrap();
+        let text = fault.to_string();
+        assert!(text.contains("no writes") && text.contains(says), "{text}");
+    }
+    let fault = fault(&alarmed(&[(id(1), AlarmKind::NoSpace)]), &options()).unwrap();
+    assert!(fault.to_string().contains("defragment"), "{fault}");
+}
+
+/// Promoted, and not yet serving: that is no lack of data, and passes by itself.
+#[test]
+fn what_is_waited_for_is_said() {
+    let mut world = world(vec![healthy(1), dead(2), healthy(3)]);
+    assert!(
+        awaited(&world).contains("to serve clients"),
+        "{}",
+        awaited(&world)
+    );
+    world.observation.members[1] = healthy(2);
+    assert!(
+        awaited(&world).contains("revision 100 of 100"),
+        "{}",
+        awaited(&world)
+    );
+    if let Some(listed) = &mut world.observation.members[1].listed {
+        listed.name = String::new();
+    }
+    assert!(awaited(&world).ends_with("to start"), "{}", awaited(&world));
+}

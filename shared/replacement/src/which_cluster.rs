@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which of two clusters on the same nodes is meant. kubespray runs etcd-events beside etcd: the same
+//! machines and engines, other ports and data, perhaps the same member names. The healthier one answers
+//! more and is looked at first, while the member to be replaced is the other one's.
+
+use cluster::etcd::Endpoint;
+use diagnosis::model::{
+    ClusterId, EtcdConfig, ListSource, MemberObservation, Observation, ResponseHeader,
+};
+use diagnosis::rules::parse_initial_cluster;
+
+use super::target::urls;
+use super::world::{Target, WalIdentity};
+
+/// Who answered, if anybody.
+pub fn header_of(member: &MemberObservation) -> Option<ResponseHeader> {
+    let status = member.status.value().map(|status| status.header);
+    let reads = [&member.serializable_read, &member.linearizable_read];
+    let mut reads = reads.iter().filter_map(|read| read.value());
+    status.or_else(|| reads.next().map(|read| read.header))
+}
+
+/// The cluster that was looked at, where one of its members answered.
+pub fn answering(observation: &Observation) -> Option<ClusterId> {
+    match observation.list_source {
+        ListSource::Linearizable { .. } | ListSource::Serializable { .. } => observation.cluster_id,
+        ListSource::Configuration | ListSource::Cache | ListSource::None => None,
+    }
+}
+
+/// The cluster that has the target, where that is another one than was looked at: one of its other members
+/// answers and lists it. A member that made a cluster of its own by mistake has no other who could.
+pub fn having(observation: &Observation, target: &Target) -> Option<ClusterId> {
+    let is_targets = |url: &String| target.peer_urls.contains(url);
+    let mut listed = observation.listed();
+    if listed.any(|(entry, _)| entry.peer_urls.iter().any(is_targets)) {
+        return None;
+    }
+    let lists_it = |member: &&MemberObservation| {
+        let own = header_of(member).map(|header| header.member_id);
+        let list = member.member_list.value().map(Vec::as_slice);
+        let mut others = list.unwrap_or_default().iter();
+        others.any(|entry| Some(entry.id) != own && entry.peer_urls.iter().any(is_targets))
+    };
+    let lister = observation.members.iter().find(lists_it)?;
+    let cluster = header_of(lister)?.cluster_id;
+    (Some(cluster) != observation.cluster_id).then_some(cluster)
+}
+
+/// Where members of a cluster answer.
+pub fn endpoints_of(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {
+    let members = observation.members.iter();
+    let members = members.filter(|m| header_of(m).is_some_and(|h| h.cluster_id == cluster));
+    let endpoints = members.filter_map(|member| member.endpoint.as_deref());
+    endpoints
+        .filter_map(|endpoint| Endpoint::parse(endpoint, true).ok())
+        .collect()
+}
+
+/// Where members of another whole cluster answer: asked again, they might be taken for this one while it
+/// elects a leader. One that is alone is this cluster's lost member, as a rule.
+pub fn strangers(observation: &Observation) -> Vec<Endpoint> {
+    let is_whole = |member: &&MemberObservation| {
+        let list = member.member_list.value();
+        list.is_some_and(|list| list.len() > 1)
+    };
+    let whole = observation.members.iter().filter(is_whole);
+    let clusters = whole.filter_map(|member| Some(header_of(member)?.cluster_id));
+    clusters
+        .filter(|cluster| Some(*cluster) != observation.cluster_id)
+        .flat_map(|cluster| endpoints_of(observation, cluster))
+        .collect()
+}
+
+/// Whether an answer came from the port of one of the target's client URLs, as far as those are known: another
+/// cluster's member may answer on the same host.
+pub fn is_at_port(seen: &MemberObservation, target: &Target) -> bool {
+    let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
+    let asked = seen.endpoint.as_ref().and_then(port);
+    let own = &target.client_urls;
+    own.is_empty() || own.iter().any(|url| port(url) == asked)
+}
+
+/// Whether another member than the one with this identity answers as one of its cluster.
+pub fn lives(observation: &Observation, identity: WalIdentity) -> bool {
+    let headers = observation.members.iter().filter_map(header_of);
+    let mut others = headers.filter(|header| header.member_id != identity.member);
+    others.any(|header| header.cluster_id == identity.cluster)
+}
+
+/// Whom a process's own `--initial-cluster` names besides itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Company {
+    /// Nobody.
+    None,
+    /// A member of this cluster.
+    Ours,
+    /// Only others, of which this is the first one's peer URL: it was made for another cluster.
+    Strangers(String),
+}
+
+/// Whom a process was made to join.
+pub fn company(config: &EtcdConfig, observation: &Observation) -> Company {
+    let own = urls(config, "initial-advertise-peer-urls");
+    let list = config.get("initial-cluster").unwrap_or_default();
+    let mut named = parse_initial_cluster(list);
+    named.remove(config.get("name").unwrap_or_default());
+    let others = named.into_values().flatten();
+    let others: Vec<String> = others.filter(|url| !own.contains(url)).collect();
+    let mut listed = observation.listed().flat_map(|(entry, _)| &entry.peer_urls);
+    if listed.any(|url| others.contains(url)) {
+        return Company::Ours;
+    }
+    others
+        .into_iter()
+        .next()
+        .map_or(Company::None, Company::Strangers)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::tests::made::{dead, healthy, world};
+    use diagnosis::model::{ListedMember, MemberId, Probe, ReadProbe};
+
+    const EVENTS: ClusterId = ClusterId(0xe7);
+
+    /// What a member of etcd-events answers, where etcd is looked at.
+    fn of_events(number: u64, list: &[u64]) -> MemberObservation {
+        let header = ResponseHeader {
+            cluster_id: EVENTS,
+            member_id: MemberId(number),
+            ..ResponseHeader::default()
+        };
+        let entry = |number: &u64| ListedMember {
+            id: MemberId(*number),
+            name: format!("etcd-n{number}"),
+            peer_urls: vec![format!("https://10.0.0.{number}:2382")],
+            ..ListedMember::default()
+        };
+        MemberObservation {
+            endpoint: Some(format!("https://10.0.0.{number}:2383")),
+            serializable_read: Probe::answered(ReadProbe { header }, Duration::ZERO),
+            member_list: Probe::answered(list.iter().map(entry).collect(), Duration::ZERO),
+            ..MemberObservation::default()
+        }
+    }
+
+    fn target(port: u16) -> Target {
+        Target {
+            name: "etcd-n2".to_owned(),
+            peer_urls: vec![format!("https://10.0.0.2:{port}")],
+            client_urls: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn the_cluster_that_lists_the_target_is_the_one_that_is_meant() {
+        let mut both = world(vec![healthy(1), healthy(2), healthy(3)]).observation;
+        both.members.push(of_events(1, &[1, 2, 3]));
+        both.members.push(of_events(3, &[1, 2, 3]));
+        assert_eq!(having(&both, &target(2382)), Some(EVENTS));
+        assert_eq!(having(&both, &target(2380)), None);
+        let endpoints = endpoints_of(&both, EVENTS).into_iter();
+        let endpoints: Vec<String> = endpoints.map(|e| e.to_string()).collect();
+        assert_eq!(
+            endpoints,
+            ["https://10.0.0.1:2383", "https://10.0.0.3:2383"]
+        );
+        assert!(!strangers(&both).is_empty());
+    }
+
+    /// Removed, wiped, and started with a list of itself alone.
+    #[test]
+    fn a_cluster_of_the_target_alone_is_not_where_it_belongs() {
+        let mut lost = world(vec![healthy(1), healthy(3)]).observation;
+        lost.members.push(of_events(2, &[2]));
+        assert_eq!(having(&lost, &target(2382)), None);
+        assert_eq!(strangers(&lost), []);
+    }
+
+    #[test]
+    fn a_process_tells_by_its_own_list_whether_it_was_made_for_this_cluster() {
+        let observation = world(vec![healthy(1), dead(2), healthy(3)]).observation;
+        let says = |list: &str| {
+            let list = format!("--initial-cluster={list}");
+            let config = EtcdConfig::from_command(["etcd", "--name=etcd-n2", &list], []);
+            company(&config, &observation)
+        };
+        let (own, other) = ("etcd-n2=https://10.0.0.2:2382", "etcd-n1=https://10.0.0.1");
+        assert_eq!(says(own), Company::None);
+        assert_eq!(says(&format!("{own},{other}:2380")), Company::Ours);
+        let strangers = Company::Strangers("https://10.0.0.1:2382".to_owned());
+        assert_eq!(says(&format!("{own},{other}:2382")), strangers);
+    }
+}
