@@ -42,7 +42,6 @@ pub(crate) fn bring_up(
         "client",
         &CertificateFor::client("kubectl-etcd-lab", Some("system:masters")),
     )?;
-    kubelet::give_weight(&folder)?;
     let driver = storage_driver(&folder);
     let images = images::all(binaries)?;
     stage("images are packed");

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
-use std::path::Path;
 
 use crate::error::{LabError, Result};
 use crate::node::{Node, write_program};
@@ -55,21 +54,4 @@ exec {kubelet} --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \
 pub(super) fn enable(node: &Node) -> Result<()> {
     let path = node.host_path(READY);
     fs::write(&path, "").map_err(LabError::file("write", &path))
-}
-
-/// All pods weigh as much as one process of the machine unless told otherwise, and etcd beside a
-/// compiler then loses its leadership again and again.
-pub(super) fn give_weight(lab: &Path) -> Result<()> {
-    const SHARES: &str = "12288";
-    let name = lab.file_name().unwrap_or_default();
-    let top = Path::new("/sys/fs/cgroup/cpu/kubectl-etcd-lab");
-    if !Path::new("/sys/fs/cgroup/cpu/cpu.shares").exists() {
-        return Ok(());
-    }
-    for group in [top.to_owned(), top.join(name)] {
-        fs::create_dir_all(&group).map_err(LabError::file("create", &group))?;
-        let file = group.join("cpu.shares");
-        fs::write(&file, SHARES).map_err(LabError::file("write", &file))?;
-    }
-    Ok(())
 }
