@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::shell::quote;
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::{self, parse_duration};
 use replacement::journal::runs_folder;
-use replacement::node::quote;
 use replacement::options::Options;
 use replacement::session::{Opened, Session};
 use replacement::steps::default_snapshot_folder;

@@ -4,3 +4,4 @@
 
 pub mod error;
 pub mod human;
+pub mod shell;

@@ -5,8 +5,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::shell::quote;
+
 use super::journal::{JournalError, runs_folder};
-use super::node::quote;
 use super::refusals;
 
 /// What the user chose; the same for planning and running.

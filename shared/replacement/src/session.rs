@@ -7,6 +7,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::shell::quote;
 use cli::output::Printer;
 use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
@@ -19,7 +20,7 @@ use super::journal::{
     Event, Journal, Outcome, RESCUE_AFTER, RESCUE_BEFORE, Run, definition_in, is_at_work, load_all,
 };
 use super::node::{
-    self, HelperSource, LOCK_FILE, NodeAccess, Opening, RECORD_FILE, RunRecord, Saved, quote,
+    self, HelperSource, LOCK_FILE, NodeAccess, Opening, RECORD_FILE, RunRecord, Saved,
 };
 use super::options::Options;
 use super::refusals::Refusal;

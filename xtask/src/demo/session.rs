@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use base::error::ShownError;
+use base::shell::quote;
 use cli::output::Printer;
 
 /// Runs commands as the reader would type them, shows them, and keeps what was on the screen.
@@ -22,7 +23,7 @@ pub struct Session {
 impl Session {
     /// Runs `kubectl WORDS`; the exit code is shown, whatever it is.
     pub fn kubectl(&mut self, words: &[&str]) -> Result<(), ShownError> {
-        let typed = words.iter().map(|word| quoted(word)).collect::<Vec<_>>();
+        let typed = words.iter().map(|word| quote(word)).collect::<Vec<_>>();
         let line = format!("$ kubectl {}", typed.join(" "));
         self.printer.note(&line);
         let not_run =
@@ -52,15 +53,5 @@ impl Session {
             "\x1b[1m{line}\x1b[0m\n{said}\x1b[2m(exit code {code})\x1b[0m\n\n"
         ));
         Ok(())
-    }
-}
-
-/// As a person types it in a shell.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=".contains(c);
-    if word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{word}'")
     }
 }

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeSet;
 
+use base::shell::quote;
+
+use super::quorum::quorum_size;
+use super::{MemberView, RuleInput, parse_initial_cluster};
 use crate::model::{
     AlarmKind, Finding, MemberHealth, ProcessKind, ProcessState, ResponseHeader, Version,
 };
-
-use super::commands::word;
-use super::quorum::quorum_size;
-use super::{MemberView, RuleInput, parse_initial_cluster};
 
 impl RuleInput<'_> {
     /// `kubectl etcd-replace node NAME …`, only where a replacement can lose nothing.
@@ -19,7 +19,7 @@ impl RuleInput<'_> {
             return None;
         }
         let (name, commands) = (member.name_to_replace(), self.commands());
-        let name = word(&name);
+        let name = quote(&name);
         Some(match self.node_on_its_own(member) {
             Some(node) => {
                 let command = format!("kubectl-etcd_replace node {name} --via local");
@@ -102,7 +102,7 @@ impl RuleInput<'_> {
     pub fn plan_command(&self, member: &MemberView<'_>) -> String {
         let name = member.name_to_replace();
         self.commands()
-            .ours(&format!("kubectl etcd-replace plan {}", word(&name)))
+            .ours(&format!("kubectl etcd-replace plan {}", quote(&name)))
     }
 
     /// Why this member must not be replaced now; `None` where nothing speaks against it.

@@ -5,11 +5,12 @@
 
 use std::path::Path;
 
+use base::shell::quote;
+
+use super::procedure::maker;
 use crate::model::{
     MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation, ProcessState, Via,
 };
-
-use super::procedure::maker;
 
 /// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
 /// it is a fatal error (pkg/flags/flag.go, verifyEnv): another value of the variable is none.
@@ -68,7 +69,7 @@ impl Commands<'_> {
     /// A command that has to run on a node, as root.
     pub(super) fn on_node(&self, node: Option<&str>, command: &str) -> String {
         match node.filter(|_| self.0.access.via != Via::Local) {
-            Some(node) => format!("ssh {} sudo {command}", word(node)),
+            Some(node) => format!("ssh {} sudo {command}", quote(node)),
             None => format!("sudo {command}"),
         }
     }
@@ -78,7 +79,7 @@ impl Commands<'_> {
         // What this machine's files told has no engine or API server that would tell it now.
         let file = process.log.value().map(|log| log.source.as_str());
         if let Some(file) = file.filter(|file| process.seen_on == HERE && file.starts_with('/')) {
-            return format!("sudo tail --lines 100 {}", word(file));
+            return format!("sudo tail --lines 100 {}", quote(file));
         }
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "logs --tail 100"),
@@ -96,7 +97,10 @@ impl Commands<'_> {
                 ))
             }
             ProcessKind::LocalProcess => {
-                format!("sudo journalctl --unit {} --lines 100", word(&process.name))
+                format!(
+                    "sudo journalctl --unit {} --lines 100",
+                    quote(&process.name)
+                )
             }
         }
     }
@@ -108,7 +112,7 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
-            ProcessKind::LocalProcess => format!("sudo systemctl start {}", word(&process.name)),
+            ProcessKind::LocalProcess => format!("sudo systemctl start {}", quote(&process.name)),
             _ => self.docker(process, "start"),
         })
     }
@@ -120,7 +124,7 @@ impl Commands<'_> {
             ProcessKind::Pod => None,
             ProcessKind::LocalProcess => Some(format!(
                 "sudo systemctl kill --signal=CONT {}",
-                word(&process.name)
+                quote(&process.name)
             )),
         }
     }
@@ -141,7 +145,7 @@ impl Commands<'_> {
                 let (namespace, pod) = pod_name(&process.name);
                 self.kubectl(&format!("describe pod --namespace {namespace} {pod}"))
             }
-            ProcessKind::LocalProcess => format!("sudo systemctl status {}", word(&process.name)),
+            ProcessKind::LocalProcess => format!("sudo systemctl status {}", quote(&process.name)),
         }
     }
 
@@ -239,11 +243,11 @@ impl Commands<'_> {
             return Vec::new();
         };
         let file = here.file_name().unwrap_or_default().to_string_lossy();
-        let (file, to) = (word(&file), word(&here.to_string_lossy()));
+        let (file, to) = (quote(&file), quote(&here.to_string_lossy()));
         let folder = here
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
-        let folder = folder.map(|folder| word(&folder.to_string_lossy()));
+        let folder = folder.map(|folder| quote(&folder.to_string_lossy()));
         let mut commands: Vec<String> = folder
             .map(|folder| format!("mkdir -p -m 700 {folder}"))
             .into_iter()
@@ -386,7 +390,7 @@ fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str
     let server = file.and_then(|file| file.strip_suffix("/db/etcd/config"));
     let path = |setting: &str, name: &str| {
         let fixed = server.map(|server| format!("{server}/tls/etcd/{name}"));
-        process.config.get(setting).map(word).or(fixed)
+        process.config.get(setting).map(quote).or(fixed)
     };
     [
         (
@@ -429,14 +433,4 @@ fn own_endpoint(member: &MemberObservation) -> Option<&str> {
 /// `namespace/name`, with the usual namespace where none is given.
 fn pod_name(name: &str) -> (&str, &str) {
     name.split_once('/').unwrap_or(("kube-system", name))
-}
-
-/// One word of a POSIX shell, whatever is in it: names come from the cluster, and the command is pasted.
-pub(super) fn word(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
 }

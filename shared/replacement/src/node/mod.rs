@@ -18,8 +18,8 @@ mod static_pod;
 mod words;
 
 pub use access::{Leftover, LeftoverKind, NewStart, NodeAccess, NodeStep, RunRecord, Saved, Watch};
+pub use data::Places;
 pub use data::names::{LOCK_FILE, RECORD_FILE};
-pub use data::{Places, quote};
 pub use docker::{LABEL as CONTAINER_LABEL, remove_all as remove_helper_containers};
 pub use error::NodeError;
 pub use hands::HelperHands;

@@ -2,11 +2,11 @@
 
 //! The target itself.
 
+use base::shell::quote;
 use diagnosis::model::ProbeErrorKind;
 
 use super::another_cluster;
 use super::kind::{Refusal, RefusalKind};
-use crate::node::quote;
 use crate::options::Options;
 use crate::target::urls;
 use crate::which_cluster::{header_of, lives};

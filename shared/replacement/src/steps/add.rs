@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
 use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::journal::Event;
-use crate::node::{NodeAccess, quote};
+use crate::node::NodeAccess;
 use crate::options::Options;
 use crate::patience::Patience;
 use crate::run::Context;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
 use clap::ValueEnum;
 use diagnosis::model::Via;
 
@@ -90,14 +91,5 @@ impl AccessArgs {
 
 /// Appends `--flag value`, the value quoted for a POSIX shell.
 pub(super) fn push(flags: &mut Vec<String>, flag: &str, value: &str) {
-    let plain = !value.is_empty()
-        && value
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+{}".contains(c));
-    let quoted = if plain {
-        value.to_owned()
-    } else {
-        format!("'{}'", value.replace('\'', r"'\''"))
-    };
-    flags.push(format!("{flag} {quoted}"));
+    flags.push(format!("{flag} {}", quote(value)));
 }

@@ -2,10 +2,11 @@
 
 //! Health check. The request has only what differs from the image's own.
 
+use base::shell::join;
+
 use super::families::Family;
 use super::view::View;
 use crate::inspect::json::{at, int, texts};
-use crate::inspect::quote::join;
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: Family = Family {

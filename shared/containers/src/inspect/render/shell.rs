@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::inspect::quote::quote;
+use base::shell::quote;
+
 use crate::inspect::spec::{Connect, RunSpec, Value};
 
 /// How the text is laid out.

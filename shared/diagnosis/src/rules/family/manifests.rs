@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
 use etcd_logs::shown_setting;
 
 use crate::model::{EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject};
-use crate::rules::commands::word;
 use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
 
 /// The kubelet's manifest folder, where it could be read on the node.
@@ -147,8 +147,8 @@ fn extra(input: &RuleInput<'_>, folder: &ManifestFolder, subject: Subject) -> Op
     }
     let copies: Vec<&str> = names.iter().copied().filter(|n| *n != true_one).collect();
     let out = |name: &&str| {
-        let file = word(&format!("{path}/{name}"));
-        let command = format!("mv --no-clobber {file} {}", word(&format!("{above}/")));
+        let file = quote(&format!("{path}/{name}"));
+        let command = format!("mv --no-clobber {file} {}", quote(&format!("{above}/")));
         input.commands().on_node(folder.node.as_deref(), &command)
     };
     Some(

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
+
 use super::names;
 use crate::world::DataView;
 
@@ -22,9 +24,4 @@ pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {
         }
     }
     commands
-}
-
-/// A word as a POSIX shell reads it back.
-pub fn quote(word: &str) -> String {
-    shlex::try_quote(word).map_or_else(|_| "''".to_owned(), std::borrow::Cow::into_owned)
 }

@@ -26,7 +26,7 @@ pub use aside::{remove_aside, set_aside};
 pub use aside_dir::{AsideDir, missing as aside_dir_missing, unfit as aside_dir_unfit};
 pub use away::{copies, copy_away, remove_copied};
 pub use beside::{release, write_lock, write_record};
-pub use by_hand::{quote, set_aside_by_hand};
+pub use by_hand::set_aside_by_hand;
 pub use certificates::paths as certificate_paths;
 pub use hold::hold;
 use hold::hold_aside;

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
 use containers::inspect::Request;
 use serde_json::{Value, json};
 
 use super::names;
 use crate::node::data::names::aside;
-use crate::node::data::{quote, set_aside_by_hand};
+use crate::node::data::set_aside_by_hand;
 use crate::node::{NewStart, NodeStep};
 
 /// A script that makes a container by hand exactly as the create request says; it needs `curl`.
@@ -176,7 +177,7 @@ mod tests {
         let stamp = "20261122T101530Z";
         let recreate = NodeStep::Recreate { new: &new, stamp };
         let recreate = typed("ssh://root@n2").commands(recreate);
-        let made = "--set-env ETCD_INITIAL_CLUSTER_STATE=existing --set-arg initial-cluster='a=https://1:2380'";
+        let made = "--set-env ETCD_INITIAL_CLUSTER_STATE=existing --set-arg initial-cluster=a=https://1:2380";
         assert!(recreate[1].contains(made), "{recreate:?}");
         let last = recreate.last().unwrap();
         assert_eq!(
@@ -193,7 +194,7 @@ mod tests {
         assert_eq!(aside("unix:///run/docker.sock"), command);
         assert_eq!(
             aside("ssh://root@n2"),
-            format!("ssh ssh://root@n2 '{command}'")
+            format!("ssh ssh://root@n2 {command}")
         );
         assert_eq!(
             aside("tcp://n2:2376"),

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
+
 use super::{holders, names};
 use crate::node::NodeStep;
-use crate::node::data::{quote, set_aside_by_hand};
+use crate::node::data::set_aside_by_hand;
 
 /// A script that writes a manifest by hand: beside the kubelet's folder, then moved in, for a
 /// kubelet reads a file that is being written half.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Quoting for every command that is printed or sent to a shell.
+
 use std::fmt::Write as _;
 
 /// Quotes `word` so that a POSIX shell gives back exactly its bytes.
@@ -8,7 +10,9 @@ use std::fmt::Write as _;
 /// come from `printf`: a terminal that shows or pastes the text must not act on them.
 /// A NUL cannot be in a word; the caller has taken it out.
 pub fn quote(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(is_plain) && !word.starts_with(['~', '=']) {
+    // Shells leave these placeholders of our own flags alone, so they stay as the user typed them.
+    let rest = word.replace("{address}", "").replace("{node}", "");
+    if !word.is_empty() && rest.chars().all(is_plain) && !word.starts_with(['~', '=']) {
         return word.to_owned();
     }
     let mut out = String::with_capacity(word.len() + 2);
@@ -119,6 +123,7 @@ mod tests {
             "#x",
             "=ls",
             "{a,b}",
+            "root@{address},{node}",
             "-n",
             "\u{202e}x",
             "\u{7f}",
