@@ -18,6 +18,6 @@ spec:
     Access: a short-lived privileged pod on the member's node for static pods;
     the nodes' Docker engines (over ssh, say) for etcd in containers; or run it
     on the node with --via local. Rights that each way needs:
-    https://github.com/kubectl-etcd/kubectl-etcd/blob/main/docs/access.md
+    https://github.com/kubectl-etcd/kubectl-etcd/blob/main/docs/guides/access.md
   platforms:
 {{platforms}}

@@ -7,7 +7,7 @@ use lab::fault::Fault;
 
 use crate::support::{Run, break_second, docker_flags, endpoint_flags, findings, lab, lab_35};
 
-/// What a fault on node n2 must lead to. docs/lab.md has the same table with what etcd prints.
+/// What a fault on node n2 must lead to. docs/development/lab.md has the same table with what etcd prints.
 struct Expected {
     fault: &'static str,
     /// Id of the top finding on 3.4.23.

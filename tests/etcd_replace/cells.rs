@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Every cell of `docs/replace-start-table.md`: what is there decides where it starts.
+//! Every cell of `docs/reference/replace-start-table.md`: what is there decides where it starts.
 
 use lab::{Node, PATIENCE};
 use replacement::start::{ENTRIES, PROCESSES, start};

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use base::error::Kind;
 
-/// The documented exit codes (`docs/inspect-run.md`).
+/// The documented exit codes (`docs/guides/inspect-run.md`).
 ///
 /// 0 done, 1 failed, 2 wrong usage, 3 refused, 5 stopped by the user.
 pub fn code(kind: Kind) -> ExitCode {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The exit codes, as `docs/replace.md` lists them.
+//! The exit codes, as `docs/guides/replace.md` lists them.
 
 use base::error::Kind;
 

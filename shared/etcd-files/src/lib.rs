@@ -3,7 +3,7 @@
 //! Reads etcd's files offline: the bbolt database or snapshot, the WAL, the raft snapshots.
 //!
 //! Everything here is read-only, bounded in memory, and takes any bytes: what is wrong becomes a
-//! fault with a place, never a panic. `docs/db.md` says what is checked and what it means. What a
+//! fault with a place, never a panic. `docs/reference/db.md` says what is checked and what it means. What a
 //! person gets to see of it is made elsewhere (`shared::db`).
 //!
 //! A crate of its own because it goes over every byte of a file: it is built for speed, the

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Nothing here needs a cluster, a runtime or a clock: [`Catalogue::scan_reader`] takes any
-//! reader, [`Catalogue::diagnose`] is a pure function of what was scanned. docs/log-signatures.md has the rules.
+//! reader, [`Catalogue::diagnose`] is a pure function of what was scanned. docs/reference/log-signatures.md has the rules.
 
 mod catalogue;
 mod diagnosis;

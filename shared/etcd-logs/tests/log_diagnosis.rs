@@ -85,7 +85,7 @@ const OTHERWISE: &[(&str, &str, &str)] = &[
     ("3.5.30-zap", "db-swap-m1", "db-pageid"),
 ];
 
-/// Logs of the lab's sick members (docs/lab.md) by fault, recorded on 3.4.23 and 3.5.16.
+/// Logs of the lab's sick members (docs/development/lab.md) by fault, recorded on 3.4.23 and 3.5.16.
 const LAB: &[(&str, &str)] = &[
     ("multiref", "db-multiref"),
     ("page-beyond-end", "db-sigbus"),

@@ -9,7 +9,7 @@ pub fn pretty_json<T: serde::Serialize>(value: &T) -> String {
     serde_json::to_string_pretty(value).unwrap_or_default() + "\n"
 }
 
-/// The whole assessment as JSON (docs/json.md); the logs' lines are left out, the evidence has
+/// The whole assessment as JSON (docs/reference/json.md); the logs' lines are left out, the evidence has
 /// those that matter. Of the processes' settings the passwords are left out.
 pub fn to_json(assessment: &Assessment) -> Value {
     let mut slim = assessment.clone();

@@ -4,12 +4,10 @@
 //!
 //! Pure: [`world`], [`start`](mod@start), [`refusals`], [`hashes`], [`plan`](mod@plan). Effects: [`steps`] through
 //! [`node`] and [`cluster`], held together by [`session`] and [`run`](mod@run);
-//! [`rehearse`] does all of it on a cluster of its own. `docs/replace.md` tells the story.
+//! [`rehearse`] does all of it on a cluster of its own. `docs/guides/replace.md` tells the story.
 
 mod api_server;
 pub mod cluster;
-#[cfg(test)]
-mod documentation;
 pub mod etcd_lock;
 pub mod hashes;
 pub mod journal;

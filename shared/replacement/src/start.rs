@@ -104,7 +104,7 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
     }
 }
 
-/// The table as Markdown, for `docs/replace-start-table.md`.
+/// The table as Markdown, for `docs/reference/replace-start-table.md`.
 pub fn markdown() -> String {
     let mut text = String::from(
         "# Where a replacement starts\n\n\

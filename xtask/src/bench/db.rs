@@ -83,7 +83,7 @@ impl BenchDb {
         let etcdutl = lab_etcd("3.5.1")?.etcdutl;
         let etcdutl = etcdutl.ok_or_else(|| failed("there is no etcdutl".to_owned()))?;
         let ours = release_build().map_err(failed)?;
-        // As docs/benchmarks.md has it.
+        // As docs/reference/benchmarks.md has it.
         printer.data("| MB | ours, s | MB/s | ours, MiB | `etcdutl`, s | `etcdutl`, MiB | times |");
         printer.data("|---|---|---|---|---|---|---|");
         let mut missed = Vec::new();

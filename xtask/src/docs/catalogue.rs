@@ -11,6 +11,6 @@ pub fn pages() -> Result<Vec<Page>, ShownError> {
         .map_err(|error| ShownError::failed("the catalogue cannot be read").caused_by(error))?;
     Ok(catalogue_markdown(catalogue)
         .into_iter()
-        .map(|(name, text)| Page::new("docs/catalogue", &name, text))
+        .map(|(name, text)| Page::new("docs/reference/catalogue", &name, text))
         .collect())
 }

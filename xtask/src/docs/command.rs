@@ -137,9 +137,9 @@ mod tests {
     fn a_changed_a_missing_and_a_stale_page_are_noticed_and_put_right() {
         let root = std::env::temp_dir().join(format!("kubectl-etcd-docs-{}", std::process::id()));
         let pages: Vec<Page> = ["same", "changed", "missing"]
-            .map(|name| Page::new("docs/catalogue", name, name.to_owned()))
+            .map(|name| Page::new("docs/reference/catalogue", name, name.to_owned()))
             .into();
-        let folder = root.join("docs/catalogue");
+        let folder = root.join("docs/reference/catalogue");
         fs::create_dir_all(&folder).unwrap();
         for (name, text) in [("same", "same"), ("changed", "other"), ("stale", "old")] {
             fs::write(folder.join(name), text).unwrap();
@@ -147,7 +147,7 @@ mod tests {
         let differing = out_of_step(&root, &pages).unwrap();
         assert_eq!(
             shown(&differing),
-            "docs/catalogue/changed, docs/catalogue/missing, docs/catalogue/stale"
+            "docs/reference/catalogue/changed, docs/reference/catalogue/missing, docs/reference/catalogue/stale"
         );
         write(&root, &pages, &differing).unwrap();
         assert!(out_of_step(&root, &pages).unwrap().is_empty());

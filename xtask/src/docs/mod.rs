@@ -8,5 +8,6 @@ mod completions;
 mod man;
 mod page;
 mod pages;
+mod tables;
 
 pub use command::Docs;

@@ -11,7 +11,7 @@ pub struct Entry {
     pub env: &'static [(&'static str, &'static str)],
 }
 
-/// All of them; the figures of the last runs are in docs/soak.md.
+/// All of them; the figures of the last runs are in docs/development/soak.md.
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",

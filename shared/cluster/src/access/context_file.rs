@@ -109,7 +109,7 @@ impl ContextFile {
         Self::parse(&text).map(Some).map_err(|why| {
             ShownError::usage(format!("the settings file {path:?} cannot be understood"))
                 .caused_by(why)
-                .hinted("it knows endpoints, cacert, cert, key and docker-host; see docs/access.md")
+                .hinted("it knows endpoints, cacert, cert, key and docker-host; see docs/guides/access.md")
         })
     }
 

@@ -6,7 +6,7 @@ use super::{Rule, RuleInput, family};
 
 /// One family of rules: what it can find, and how.
 pub struct Family {
-    /// Its name, as docs/rules.md heads it.
+    /// Its name, as docs/reference/rules.md heads it.
     pub name: &'static str,
     /// Its rules.
     pub rules: &'static [Rule],

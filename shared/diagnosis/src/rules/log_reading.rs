@@ -6,7 +6,7 @@ use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Sign
 
 use crate::model::MemberObservation;
 
-/// Ranks of the log catalogue (docs/log-signatures.md): up to here a member's own trouble.
+/// Ranks of the log catalogue (docs/reference/log-signatures.md): up to here a member's own trouble.
 const OWN_TROUBLE: u8 = 49;
 /// Signatures about other members' identity: a healthy member's complaints about a sick one.
 const IDENTITY_OF_OTHERS: std::ops::RangeInclusive<u8> = 20..=25;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::entry::{link, notes};
 use crate::catalogue::Catalogue;
 
-/// The pages of docs/catalogue as (file name, Markdown): an index and one page per group.
+/// The pages of docs/reference/catalogue as (file name, Markdown): an index and one page per group.
 pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
     let mut index = String::from(
         "# Catalogue of log signatures\n\nWritten by `cargo xtask docs` from \

@@ -12,7 +12,7 @@ use super::{damage, request, tar_file};
 /// What was done, in words.
 pub const WHAT: &str = "its database refers to one page twice: it panics at every start";
 
-/// How often it must have been started again to be a crash loop (`docs/replace.md`).
+/// How often it must have been started again to be a crash loop (`docs/guides/replace.md`).
 const RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
 const PATIENCE: Duration = Duration::from_secs(600);

@@ -6,7 +6,7 @@ use crate::error::{LabError, Result};
 use crate::lab_type::Lab;
 use crate::node::Node;
 
-/// One way to break a node. `docs/lab.md` says what each shows.
+/// One way to break a node. `docs/development/lab.md` says what each shows.
 #[derive(Debug, Clone, Copy)]
 pub struct Fault {
     /// Its name on the command line.

@@ -10,7 +10,7 @@ pub(super) const LEADERLESS: &[&str] = &[
     members_down::THREE.name,
 ];
 
-/// Every fault, in the order of `docs/lab.md`.
+/// Every fault, in the order of `docs/development/lab.md`.
 pub(super) const ALL: &[Fault] = &[
     multiref::FAULT,
     page_oob::FAULT,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The one group of access flags that all plugins share. docs/access.md has the table.
+//! The one group of access flags that all plugins share. docs/guides/access.md has the table.
 
 mod docker;
 mod etcd;

@@ -30,7 +30,7 @@ const NOTHING: Rule = Rule {
               firewall, wrong addresses) than every member dead at once.",
     remedy: "Check that this machine may reach ports 2379 of the members, or use a way that runs \
              beside them (`--docker-host ssh://…`).",
-    reference: "docs/access.md",
+    reference: "docs/guides/access.md",
 };
 const REFUSED: Rule = Rule {
     id: "access-refused",
@@ -43,7 +43,7 @@ const REFUSED: Rule = Rule {
               refuses, or the addresses or ports are not etcd's.",
     remedy: "Check the endpoints (etcd's client port is 2379 by default), or use a way that runs beside the \
              members and sees their processes (`--docker-host ssh://…`).",
-    reference: "docs/access.md",
+    reference: "docs/guides/access.md",
 };
 const CLIENT_CERT: Rule = Rule {
     id: "access-client-certificate",
@@ -89,7 +89,7 @@ const NOT_ETCD: Rule = Rule {
     meaning: "Another server listens on that port, or an etcd so old (before 3.0) or so \
               configured that it has no v3 API.",
     remedy: "Check the endpoint; etcd's client port is 2379 by default.",
-    reference: "docs/access.md",
+    reference: "docs/guides/access.md",
 };
 const AUTH: Rule = Rule {
     id: "access-user",
@@ -112,7 +112,7 @@ const FROM_CACHE: Rule = Rule {
     authority: "kubectl-etcd",
     meaning: "The members were remembered from an earlier run; the list may have changed since.",
     remedy: "None needed; once etcd answers, the list is read from it again.",
-    reference: "docs/access.md",
+    reference: "docs/guides/access.md",
 };
 
 /// Failures that say more about the way than about one member, if all of them show it.

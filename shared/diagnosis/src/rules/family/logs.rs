@@ -8,7 +8,7 @@ use crate::rules::log_reading::{LogReading, damages_data, is_complaint, signatur
 use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
 
 /// What the end of a member's log says. The ids are the log signatures' own
-/// (docs/log-signatures.md), except where a rule sees the same from outside: then the rule's.
+/// (docs/reference/log-signatures.md), except where a rule sees the same from outside: then the rule's.
 pub const FAMILY: Family = Family {
     name: "logs",
     rules: &[],

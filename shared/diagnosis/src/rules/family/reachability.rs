@@ -152,7 +152,7 @@ const NOT_ASKED: Rule = Rule {
     authority: "kubectl-etcd",
     meaning: "There is no way to the member with the access in use, so nothing is known of it.",
     remedy: "Give its endpoint with `--endpoints`, or a Docker engine with `--docker-host`.",
-    reference: "docs/access.md",
+    reference: "docs/guides/access.md",
 };
 
 fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
