@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(aside("unix:///run/docker.sock"), command);
         assert_eq!(
             aside("ssh://root@n2"),
-            format!("ssh ssh://root@n2 {command}")
+            format!("ssh ssh://root@n2 '{command}'")
         );
         assert_eq!(
             aside("tcp://n2:2376"),
