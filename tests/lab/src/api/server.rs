@@ -77,7 +77,8 @@ impl ApiServer {
             ("bind-address", self.address.to_string()),
             ("advertise-address", self.address.to_string()),
             ("secure-port", PORT.to_string()),
-            ("insecure-port", "0".to_owned()),
+            // Healing restores etcd to an earlier revision, which a watch cache cannot follow.
+            ("watch-cache", "false".to_owned()),
             ("authorization-mode", "Node,RBAC".to_owned()),
             ("client-ca-file", file(pki.certificate("ca"))),
             ("tls-cert-file", file(pki.certificate("kube-apiserver"))),

@@ -52,26 +52,6 @@ pub fn unpacked(suite: &str, packages: &[&str]) -> Result<PathBuf> {
     })
 }
 
-/// The unpacked source package of a Debian suite, in `folder`.
-///
-/// # Errors
-/// As [`unpacked`].
-pub fn source(suite: &str, package: &str, folder: &Path) -> Result<()> {
-    let source = |root: &AptRoot| {
-        root.apt_get()
-            .args(["source", "--only-source", package])
-            .dir(folder)
-            .within(Duration::from_secs(600))
-    };
-    let root = again("the download", || {
-        let root = AptRoot::make(suite, "deb-src")?;
-        source(&root).arg("--download-only").ok()?;
-        Ok(root)
-    })?;
-    source(&root).ok()?;
-    Ok(())
-}
-
 /// A root for apt of its own: its sources, lists and caches, no word about what is installed.
 struct AptRoot {
     folder: tempfile::TempDir,

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::PathBuf;
 
-use super::{cache, kubernetes_build, say};
+use super::conda_packages;
 use crate::error::{LabError, Result};
-use crate::run::Run;
 
-/// A program of Kubernetes v1.20.2.
+/// The release that is installed from conda-forge.
+const VERSION: &str = "1.34.3";
+/// Names a directory with the binaries of another release. The name is envtest's convention.
+const DIRECTORY: &str = "KUBEBUILDER_ASSETS";
+
+/// A Kubernetes server or node binary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KubernetesBinary {
     /// `kube-apiserver`
@@ -45,71 +47,33 @@ impl KubernetesBinary {
     }
 }
 
-/// Where it is, by envtest's convention: the folder named by `KUBEBUILDER_ASSETS`; else the
-/// cache; else a packed one at `../shared/kube` beside the checkout, unpacked into the cache; else
-/// built from Debian's source package.
+/// The path of a binary: in the directory that `KUBEBUILDER_ASSETS` names, or else from conda-forge.
 ///
 /// # Errors
-/// Those of the unpacking or of the build.
+/// The named directory lacks the binary, or the download fails.
 pub fn kubernetes(binary: KubernetesBinary) -> Result<PathBuf> {
     let name = binary.name();
-    if let Some(assets) = std::env::var_os("KUBEBUILDER_ASSETS") {
-        let path = PathBuf::from(assets).join(name);
-        if path.is_file() {
-            return Ok(path);
-        }
-    }
-    let entry = format!("kube/{name}");
-    let Some(packed) = packed(name) else {
-        let unpacked = cache::root().join(&entry).join(name);
-        if unpacked.is_file() {
-            return Ok(unpacked);
-        }
-        return Ok(kubernetes_build::built()?.join(name));
+    let Some(directory) = std::env::var_os(DIRECTORY).filter(|value| !value.is_empty()) else {
+        // The server package depends on the node package, which has the kubelet.
+        return packaged("kubernetes-server", name);
     };
-    let folder = cache::once(&entry, |folder| {
-        say(&format!(
-            "unpacking \"{}\" into the cache",
-            packed.display()
-        ));
-        let target = folder.join(name);
-        let copy = folder.join(format!("{name}.xz"));
-        fs::copy(&packed, &copy).map_err(LabError::file("copy", &packed))?;
-        Run::new("xz")
-            .args(["-d", "-f"])
-            .arg(&copy)
-            .within(Duration::from_secs(300))
-            .ok()?;
-        Run::new("chmod").arg("755").arg(&target).ok()?;
-        Ok(())
-    })?;
-    Ok(folder.join(name))
+    // Falling back to the package would mix two releases in one cluster.
+    let path = PathBuf::from(directory).join(name);
+    path.canonicalize().map_err(|error| LabError::Missing {
+        what: format!("\"{}\" ({error})", path.display()),
+        install: format!("add the binary, or unset {DIRECTORY} to use Kubernetes {VERSION}"),
+    })
 }
 
-fn packed(name: &str) -> Option<PathBuf> {
-    checkouts()
-        .iter()
-        .filter_map(|checkout| {
-            Some(
-                checkout
-                    .parent()?
-                    .join("shared/kube")
-                    .join(format!("{name}.xz")),
-            )
-        })
-        .find(|path| path.is_file())
+/// The lab's own kubectl. The one on the PATH may be any version, or a wrapper.
+///
+/// # Errors
+/// The download fails.
+pub fn kubectl() -> Result<PathBuf> {
+    packaged("kubernetes-client", "kubectl")
 }
 
-/// This checkout and, for a linked git worktree, the checkout it belongs to.
-fn checkouts() -> Vec<PathBuf> {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .nth(2)
-        .map(Path::to_owned);
-    let main = here.as_ref().and_then(|here| {
-        let link = fs::read_to_string(here.join(".git")).ok()?;
-        let inside = PathBuf::from(link.strip_prefix("gitdir:")?.trim());
-        inside.ancestors().nth(3).map(Path::to_owned)
-    });
-    here.into_iter().chain(main).collect()
+fn packaged(package: &str, binary: &str) -> Result<PathBuf> {
+    let prefix = conda_packages(&[&format!("{package}=={VERSION}")])?;
+    Ok(prefix.join("bin").join(binary))
 }
