@@ -29,6 +29,11 @@ pub trait Explain: Error {
     fn hint(&self) -> Option<String> {
         None
     }
+
+    /// A stable name, such as `login-required`, for an error that programs need to recognise.
+    fn id(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// An error as it is printed: one sentence, its causes, hints.
@@ -42,6 +47,7 @@ pub trait Explain: Error {
 #[derive(Debug, Clone)]
 pub struct ShownError {
     kind: Kind,
+    id: Option<&'static str>,
     message: String,
     causes: Vec<String>,
     hints: Vec<String>,
@@ -52,6 +58,7 @@ impl ShownError {
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         Self {
             kind,
+            id: None,
             message: message.into(),
             causes: Vec::new(),
             hints: Vec::new(),
@@ -97,6 +104,18 @@ impl ShownError {
         self.kind
     }
 
+    /// Sets the stable name; see [`Explain::id`].
+    #[must_use]
+    pub fn with_id(mut self, id: &'static str) -> Self {
+        self.id = Some(id);
+        self
+    }
+
+    /// The stable name, if it has one.
+    pub fn id(&self) -> Option<&'static str> {
+        self.id
+    }
+
     /// The one sentence.
     pub fn message(&self) -> &str {
         &self.message
@@ -129,6 +148,7 @@ impl<E: Explain> From<E> for ShownError {
         }
         Self {
             kind: error.kind(),
+            id: error.id(),
             message: error.to_string(),
             causes,
             hints: error.hint().into_iter().collect(),
