@@ -4,7 +4,7 @@
 
 use lab::{Node, PATIENCE};
 use replacement::start::{ENTRIES, PROCESSES, start};
-use replacement::world::{EntryState, ProcessState};
+use replacement::state::{EntryState, ProcessState};
 use serde_json::Value;
 
 use crate::stand::Stand;

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use lab::fault::Fault;
 use lab::{LabSpec, PATIENCE, until};
-use replacement::refusals::ALL;
+use replacement::refusals::RefusalId;
 
 use crate::stand::Stand;
 
@@ -585,54 +585,18 @@ const NOT_HERE: &[(&str, &str)] = &[
     ),
 ];
 
-/// All that stands in a folder of `shared/replacement/src/node`.
-fn source_of(folder: &str) -> String {
-    let nodes = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../shared/replacement/src/node"
-    );
-    let files = fs::read_dir(format!("{nodes}/{folder}")).unwrap();
-    files
-        .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())
-        .collect()
-}
-
-/// Static pods have a lab and tests of their own: what only their node access finds is tested there.
-fn is_of_static_pods_alone(id: &str) -> bool {
-    let id = format!("\"{id}\"");
-    let here = ["docker", "data"].map(source_of).concat();
-    let there = ["static_pod", "../../kubernetes/helper_pod"].map(source_of);
-    there.concat().contains(&id) && !here.contains(&id)
-}
-
 #[test]
 fn every_refusal_has_its_test() {
-    let sources = [
-        include_str!("aside_dir.rs"),
-        include_str!("refusals.rs"),
-        include_str!("refusals_altered.rs"),
-        include_str!("refusals_versions.rs"),
-        include_str!("cures.rs"),
-    ]
-    .concat();
-    let of_static_pods = [
-        include_str!("../etcd_kubeadm/edited.rs"),
-        include_str!("../etcd_kubeadm/long_waits.rs"),
-        include_str!("../etcd_kubeadm/node_silent.rs"),
-        include_str!("../etcd_kubeadm/refusals.rs"),
-        include_str!("../etcd_kubeadm/rights.rs"),
-    ]
-    .concat();
-    for kind in ALL.iter().flat_map(|family| family.iter()) {
-        let is_elsewhere = kind.check.is_none() && is_of_static_pods_alone(kind.id);
-        let sources = if is_elsewhere {
-            &of_static_pods
-        } else {
-            &sources
-        };
-        let excused = NOT_HERE.iter().any(|(id, _)| *id == kind.id);
-        let [as_id, as_text] = [format!("\"{}\"", kind.id), format!("({})", kind.id)];
-        let tested = sources.contains(&as_id) || sources.contains(&as_text);
-        assert!(tested || excused, "{}", kind.id);
+    let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");
+    let sources: String = ["etcd_replace", "etcd_kubeadm"]
+        .iter()
+        .flat_map(|suite| fs::read_dir(format!("{tests}/{suite}")).unwrap())
+        .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())
+        .collect();
+    // The ids from `TooLate` on belong to `rollback` and `cleanup`.
+    for id in RefusalId::ALL.iter().filter(|id| **id < RefusalId::TooLate) {
+        let excused = NOT_HERE.iter().any(|(excused, _)| *excused == id.as_str());
+        let tested = sources.contains(&format!("\"{id}\"")) || sources.contains(&format!("({id})"));
+        assert!(tested || excused, "{id}");
     }
 }

@@ -10,6 +10,7 @@ use base::error::ShownError;
 use cli::output::{Printer, Style};
 use cli::system::stopped;
 use replacement::journal::{load_all, runs_folder};
+use replacement::refusals::RefusalId;
 use replacement::run::{Context, Ended, StopFlag, execute};
 use replacement::session::Session;
 use replacement::steps::{StepFailure, StepId};
@@ -140,7 +141,7 @@ fn say_failed(printer: Printer, step: StepId, error: &ShownError) {
 
 /// Says how an unfinished run goes on.
 pub fn say_resume(session: &Session, printer: Printer) {
-    let name = &session.world.target.name;
+    let name = &session.state.target.name;
     printer.warning(&format!(
         "the replacement of \"{name}\" is not finished: go on with `{}`, or take it back with `{}`",
         session.options.resume_command(name),
@@ -167,7 +168,7 @@ fn report(
     let runs = load_all(&runs_folder()?)?;
     let run = runs.iter().find(|run| run.run == session.run);
     // Who went on without a comparison may not have got one at the end, either.
-    let same_data = if session.options.overrides("hash-unknown") {
+    let same_data = if session.options.overrides(RefusalId::HashUnknown) {
         ""
     } else {
         " and holds the same data"
@@ -175,7 +176,7 @@ fn report(
     let mut text = format!(
         "{} member \"{}\" in {:.1} s: every member is healthy{same_data}\n",
         Style::Good.paint("replaced"),
-        session.world.target.name,
+        session.state.target.name,
         began.elapsed().as_secs_f64()
     );
     if let Some(run) = run {
@@ -195,7 +196,7 @@ fn report(
     }
     text.push_str(&format!(
         "  when all is well for a while: `{}`",
-        session.options.cleanup_command(&session.world.target.name)
+        session.options.cleanup_command(&session.state.target.name)
     ));
     printer.text(&text);
     if let Some(Err(said)) = api_server {

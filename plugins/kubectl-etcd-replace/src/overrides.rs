@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use clap::Args;
+use replacement::refusals::RefusalId;
 
 /// One flag for each refusal that a person may overrule; there is no flag for all of them.
 #[derive(Args, Clone, Debug, Default)]
@@ -43,23 +44,23 @@ pub struct Overrides {
 
 impl Overrides {
     /// The ids of the refusals that are overridden.
-    pub fn ids(&self) -> Vec<String> {
+    pub fn ids(&self) -> Vec<RefusalId> {
         let all = [
-            (self.even_if_healthy, "target-healthy"),
-            (self.even_if_paused, "process-paused"),
-            (self.even_if_more_data, "more-data-than-here"),
-            (self.trust_image_version, "image-version-unknown"),
-            (self.even_if_not_compared, "hash-unknown"),
-            (self.even_if_unsafe_learner, "voter-beside-one"),
-            (self.even_if_no_room, "no-room"),
-            (self.even_if_referred_to, "referring-containers"),
-            (self.even_if_held, "held-by-a-service"),
-            (self.even_if_compose, "compose-project"),
-            (self.even_if_certificate, "certificate-address"),
+            (self.even_if_healthy, RefusalId::TargetHealthy),
+            (self.even_if_paused, RefusalId::ProcessPaused),
+            (self.even_if_more_data, RefusalId::MoreDataThanHere),
+            (self.trust_image_version, RefusalId::ImageVersionUnknown),
+            (self.even_if_not_compared, RefusalId::HashUnknown),
+            (self.even_if_unsafe_learner, RefusalId::VoterBesideOne),
+            (self.even_if_no_room, RefusalId::NoRoom),
+            (self.even_if_referred_to, RefusalId::ReferringContainers),
+            (self.even_if_held, RefusalId::HeldByAService),
+            (self.even_if_compose, RefusalId::ComposeProject),
+            (self.even_if_certificate, RefusalId::CertificateAddress),
         ];
         all.iter()
             .filter(|(given, _)| *given)
-            .map(|(_, id)| (*id).to_owned())
+            .map(|(_, id)| *id)
             .collect()
     }
 }
@@ -67,7 +68,6 @@ impl Overrides {
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory as _, Parser};
-    use replacement::refusals;
 
     use super::*;
 
@@ -80,13 +80,13 @@ mod tests {
     #[test]
     fn every_override_that_a_refusal_names_exists_and_means_that_refusal() {
         let mut flags = 0;
-        for kind in refusals::ALL.iter().flat_map(|family| family.iter()) {
-            let Some(flag) = kind.override_flag else {
+        for kind in RefusalId::ALL {
+            let Some(flag) = kind.override_flag() else {
                 continue;
             };
             flags += 1;
             let parsed = Only::try_parse_from(["x", flag]).unwrap();
-            assert_eq!(parsed.overrides.ids(), [kind.id], "{flag}");
+            assert_eq!(parsed.overrides.ids(), [*kind], "{flag}");
         }
         let all = Only::command()
             .get_arguments()

@@ -114,7 +114,7 @@ async fn act(
         }
     };
     let plan = plan(
-        &session.world,
+        &session.state,
         &session.facts,
         &session.options,
         session.node.as_ref(),

@@ -4,6 +4,7 @@
 
 pub mod explain;
 pub mod model;
+pub mod releases;
 pub mod rules;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.
 #[doc(hidden)]

@@ -209,6 +209,7 @@ pub fn cluster(size: usize) -> Observation {
         taken_at: now(),
         access: AccessReport {
             via: Via::Docker,
+            distribution: None,
             source: "docker engines".to_owned(),
             flags: vec!["--docker-host 'ssh://root@{address}'".to_owned()],
             from_cache: None,
@@ -294,6 +295,6 @@ pub fn ids(assessment: &Assessment) -> Vec<&str> {
 pub fn top(observation: Observation) -> String {
     findings(observation)
         .first()
-        .map(|f| f.id.clone())
+        .map(|f| f.id.to_string())
         .unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use diagnosis::model::{HashKv, MemberId, ProbeErrorKind};
 
-use super::world::{Peer, World};
+use super::state::{Peer, ReplacementState};
 
 /// What the hashes say.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,18 +32,18 @@ pub enum Agreement {
 
 /// Compares the hashes of all members that answered as what they should be, within each compact
 /// revision (etcd compares only equal ones, server/etcdserver/corrupt.go).
-pub fn agreement(world: &World) -> Agreement {
-    compare(world, &world.peers())
+pub fn agreement(state: &ReplacementState) -> Agreement {
+    compare(state, &state.peers())
 }
 
 /// Why it is not known whether the survivors' data is equal; none where it is known to be or not to
 /// be, or where there is only one.
-pub fn not_compared(world: &World) -> Option<String> {
-    let survivors = world.survivors();
+pub fn not_compared(state: &ReplacementState) -> Option<String> {
+    let survivors = state.survivors();
     if survivors.len() < 2 {
         return None;
     }
-    if let Some(silent) = survivors.iter().find(|peer| hash_of(world, peer).is_none()) {
+    if let Some(silent) = survivors.iter().find(|peer| hash_of(state, peer).is_none()) {
         let error = silent.seen.hash_kv.error();
         let why = error.map(|error| format!(": {}", error.message));
         return Some(format!(
@@ -52,14 +52,14 @@ pub fn not_compared(world: &World) -> Option<String> {
             why.unwrap_or_default()
         ));
     }
-    (compare(world, &survivors) == Agreement::NotComparable)
+    (compare(state, &survivors) == Agreement::NotComparable)
         .then(|| "their last compactions differ".to_owned())
 }
 
 /// Whether a survivor did not tell its hash in time. It goes on computing for nobody, and holds up writes
 /// meanwhile (etcd reads the whole database under the backend's lock, mvcc/kvstore.go): it is not asked again.
-pub fn take_too_long(world: &World) -> bool {
-    let survivors = world.survivors();
+pub fn take_too_long(state: &ReplacementState) -> bool {
+    let survivors = state.survivors();
     let mut errors = survivors
         .iter()
         .filter_map(|peer| peer.seen.hash_kv.error());
@@ -67,9 +67,9 @@ pub fn take_too_long(world: &World) -> bool {
 }
 
 /// Whether this member's data can be compared with another's: both told a hash of one compaction.
-pub fn is_compared(world: &World, id: MemberId) -> bool {
-    let peers = world.peers();
-    let compaction = |peer: &Peer<'_>| Some(hash_of(world, peer)?.compact_revision);
+pub fn is_compared(state: &ReplacementState, id: MemberId) -> bool {
+    let peers = state.peers();
+    let compaction = |peer: &Peer<'_>| Some(hash_of(state, peer)?.compact_revision);
     let own = peers.iter().find(|peer| peer.listed.id == id);
     let own = own.and_then(compaction);
     let mut others = peers.iter().filter(|peer| peer.listed.id != id);
@@ -77,17 +77,17 @@ pub fn is_compared(world: &World, id: MemberId) -> bool {
 }
 
 /// Its hash, where it answered as what it should be.
-fn hash_of<'a>(world: &World, peer: &Peer<'a>) -> Option<&'a HashKv> {
+fn hash_of<'a>(state: &ReplacementState, peer: &Peer<'a>) -> Option<&'a HashKv> {
     let hash = peer.seen.hash_kv.value()?;
-    let is_its_own = Some(hash.header.cluster_id) == world.observation.cluster_id
+    let is_its_own = Some(hash.header.cluster_id) == state.observation.cluster_id
         && hash.header.member_id == peer.listed.id;
     is_its_own.then_some(hash)
 }
 
-fn compare(world: &World, peers: &[Peer<'_>]) -> Agreement {
+fn compare(state: &ReplacementState, peers: &[Peer<'_>]) -> Agreement {
     let mut compactions: BTreeMap<i64, BTreeMap<u32, Vec<MemberId>>> = BTreeMap::new();
     for peer in peers {
-        if let Some(hash) = hash_of(world, peer) {
+        if let Some(hash) = hash_of(state, peer) {
             let groups = compactions.entry(hash.compact_revision).or_default();
             groups.entry(hash.hash).or_default().push(peer.listed.id);
         }
@@ -120,6 +120,6 @@ fn compare(world: &World, peers: &[Peer<'_>]) -> Agreement {
 }
 
 /// Whether this member's data differs while all others that can be compared agree.
-pub fn differs_from_majority(world: &World, id: MemberId) -> bool {
-    matches!(agreement(world), Agreement::Minority { member, .. } if member == id)
+pub fn differs_from_majority(state: &ReplacementState, id: MemberId) -> bool {
+    matches!(agreement(state), Agreement::Minority { member, .. } if member == id)
 }

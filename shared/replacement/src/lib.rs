@@ -2,7 +2,7 @@
 
 //! Replacing a member: from an observation to a plan, and the plan carried out step by step.
 //!
-//! Pure: [`world`], [`start`](mod@start), [`refusals`], [`hashes`], [`plan`](mod@plan). Effects: [`steps`] through
+//! Pure: [`state`], [`start`](mod@start), [`refusals`], [`hashes`], [`plan`](mod@plan). Effects: [`steps`] through
 //! [`node`] and [`cluster`], held together by [`session`] and [`run`](mod@run);
 //! [`rehearse`] does all of it on a cluster of its own. `docs/guides/replace.md` tells the story.
 
@@ -14,6 +14,7 @@ pub mod journal;
 pub mod lease;
 mod locks;
 pub mod node;
+pub mod node_view;
 pub mod options;
 mod patience;
 pub mod plan;
@@ -22,10 +23,10 @@ pub mod rehearse;
 pub mod run;
 pub mod session;
 pub mod start;
+pub mod state;
 pub mod steps;
 pub mod take_back;
 pub mod target;
 #[cfg(test)]
 mod tests;
 mod which_cluster;
-pub mod world;

@@ -6,14 +6,15 @@
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
+use diagnosis::model::RefusalId;
 
 use super::etcd_lock::{self, Taken};
 use super::node::NodeError;
+use super::node_view::LockHolder;
 use super::patience::Patience;
 use super::refusals::Refusal;
 use super::run::{Context, PAUSE};
 use super::steps::StepFailure;
-use super::world::LockHolder;
 
 /// How many seconds and times the lock is taken, asked for or given back while a leader may be changing or a
 /// member is silent.
@@ -54,7 +55,7 @@ impl Context<'_> {
         if self.facts.locked {
             return Ok(());
         }
-        if self.world.survivors().is_empty() {
+        if self.state.survivors().is_empty() {
             self.printer.warning(
                 "no other member is healthy, so only the lock file on the node keeps others out",
             );
@@ -171,7 +172,8 @@ impl Context<'_> {
         }
         // What could not be read is not known to be gone.
         let mut obstacles = seen.obstacles.iter();
-        let unread = obstacles.find(|o| ["helper-failed", "no-helper"].contains(&&*o.refusal));
+        let unread =
+            obstacles.find(|o| [RefusalId::HelperFailed, RefusalId::NoHelper].contains(&o.refusal));
         if seen.lock.is_none()
             && let Some(obstacle) = unread
         {
@@ -235,7 +237,7 @@ impl Context<'_> {
     /// # Errors
     /// [`StepFailure::LockLost`].
     pub async fn refuse_if_lost(&self) -> Result<(), StepFailure> {
-        let asked = if self.world.survivors().is_empty() {
+        let asked = if self.state.survivors().is_empty() {
             self.still_ours_on_node().await
         } else {
             // After a Ctrl-C, too: another process may have taken over by now.
@@ -317,14 +319,12 @@ impl Context<'_> {
 }
 
 fn another(theirs: &LockHolder) -> Refusal {
-    Refusal {
-        id: "another-replace".to_owned(),
-        ..Refusal::new(
-            format!(
-                "a replacement begun by {} at {} is in progress (run {})",
-                theirs.who, theirs.since, theirs.run
-            ),
-            "let it finish, or resume it where it was begun",
-        )
-    }
+    Refusal::new(
+        RefusalId::AnotherReplace,
+        format!(
+            "a replacement begun by {} at {} is in progress (run {})",
+            theirs.who, theirs.since, theirs.run
+        ),
+        "let it finish, or resume it where it was begun",
+    )
 }

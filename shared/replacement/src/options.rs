@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use base::shell::quote;
+use diagnosis::model::RefusalId;
 
 use super::journal::{JournalError, runs_folder};
-use super::refusals;
 
 /// What the user chose; the same for planning and running.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Refusal ids that the user overrode, each by its own flag.
-    pub overridden: Vec<String>,
+    pub overridden: Vec<RefusalId>,
     /// Add a voter even where a learner could be.
     pub no_learner: bool,
     /// Where journals go; none: [`runs_folder`].
@@ -35,8 +35,8 @@ pub struct Options {
 
 impl Options {
     /// Whether a refusal was overridden.
-    pub fn overrides(&self, id: &str) -> bool {
-        self.overridden.iter().any(|known| known == id)
+    pub fn overrides(&self, id: RefusalId) -> bool {
+        self.overridden.contains(&id)
     }
 
     /// The folder of the journals.
@@ -61,7 +61,7 @@ impl Options {
     /// be refused, and without its other flags it would do something else.
     pub fn resume_command(&self, member: &str) -> String {
         let overrides = self.overridden.iter();
-        let overrides = overrides.filter_map(|id| refusals::kind(id)?.override_flag);
+        let overrides = overrides.filter_map(|id| id.override_flag());
         let flags = self.own_flags.iter().map(String::as_str).chain(overrides);
         let flags: String = flags.map(|flag| format!(" {flag}")).collect();
         self.command_on("resume", member, &flags)
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn what_goes_on_has_every_flag_that_it_was_begun_with() {
         let options = Options {
-            overridden: vec!["no-room".to_owned(), "hash-unknown".to_owned()],
+            overridden: vec![RefusalId::NoRoom, RefusalId::HashUnknown],
             aside_dir: Some("/mnt/old data".to_owned()),
             access_flags: vec!["--docker-host ssh://root@10.0.0.2".to_owned()],
             own_flags: vec!["--no-learner".to_owned()],

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The plan: plain data, made from one look at the world, shown before anything happens.
+//! The plan: plain data, made from one look at the state, shown before anything happens.
 
 use diagnosis::model::{ClusterId, MemberId};
 use serde::Serialize;
 
-use super::node::NodeAccess;
+use super::node::MemberManager;
 use super::options::Options;
 use super::refusals::{self, Refusal};
 use super::start::{Start, start};
+use super::state::{EntryState, ProcessState, ReplacementState, Target};
 use super::steps::{self, Facts, StepId};
-use super::world::{EntryState, ProcessState, Target, World};
 
 /// Name and version of the plan's JSON shape.
 pub const PLAN_SCHEMA: &str = "kubectl-etcd/replace-plan/v1";
@@ -92,16 +92,21 @@ impl Plan {
 }
 
 /// Makes the plan.
-pub fn plan(world: &World, facts: &Facts, options: &Options, node: &dyn NodeAccess) -> Plan {
-    let (entry, process) = (world.entry_state(), world.process_state());
+pub fn plan(
+    state: &ReplacementState,
+    facts: &Facts,
+    options: &Options,
+    node: &dyn MemberManager,
+) -> Plan {
+    let (entry, process) = (state.entry_state(), state.process_state());
     let steps = steps::ALL
         .iter()
         .map(|step| {
-            let is_done = step.is_done(world, facts, options);
+            let is_done = step.is_done(state, facts, options);
             let text = if is_done {
                 steps::StepText::default()
             } else {
-                step.describe(world, facts, options, node)
+                step.describe(state, facts, options, node)
             };
             PlannedStep {
                 step: step.id(),
@@ -114,38 +119,38 @@ pub fn plan(world: &World, facts: &Facts, options: &Options, node: &dyn NodeAcce
         .collect();
     Plan {
         schema: PLAN_SCHEMA.to_owned(),
-        cluster_id: world.observation.cluster_id,
-        target: world.target.clone(),
-        old_id: world.id_to_remove(),
-        place: world.node.place.clone(),
+        cluster_id: state.observation.cluster_id,
+        target: state.target.clone(),
+        old_id: state.id_to_remove(),
+        place: state.node.place.clone(),
         entry,
         process,
-        process_text: world.node.runtime_text.clone(),
-        last_words: world.node.last_words.clone(),
+        process_text: state.node.runtime_text.clone(),
+        last_words: state.node.last_words.clone(),
         start: start(entry, process),
-        initial_cluster: world.initial_cluster(),
-        removed_settings: world.node.forbidden.clone(),
-        tolerance: tolerance(world, options),
+        initial_cluster: state.initial_cluster(),
+        removed_settings: state.node.forbidden.clone(),
+        tolerance: tolerance(state, options),
         steps,
-        refusals: refusals::check(world, options),
+        refusals: refusals::check(state, options),
     }
 }
 
-fn tolerance(world: &World, options: &Options) -> Tolerance {
-    let healthy = world.survivors().len();
-    let others = world
+fn tolerance(state: &ReplacementState, options: &Options) -> Tolerance {
+    let healthy = state.survivors().len();
+    let others = state
         .others()
         .iter()
         .filter(|peer| !peer.listed.is_learner)
         .count();
-    let target_votes = world.entry().is_some_and(|entry| !entry.is_learner);
-    let target_lives = target_votes && world.target_health().is_some_and(|h| h.is_healthy());
+    let target_votes = state.entry().is_some_and(|entry| !entry.is_learner);
+    let target_lives = target_votes && state.target_health().is_some_and(|h| h.is_healthy());
     let now = diagnosis::rules::tolerance(
         healthy + usize::from(target_lives),
         others + usize::from(target_votes),
     );
     // A voter that was added and has not started counts against the quorum.
-    let voters_meanwhile = if world.adds_learner(options) {
+    let voters_meanwhile = if state.adds_learner(options) {
         others
     } else {
         others + 1

@@ -9,20 +9,20 @@ use std::time::Duration;
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::etcd::EtcdClient;
-use diagnosis::model::{ListedMember, MemberId};
+use diagnosis::model::{ListedMember, MemberId, RefusalId};
 use diagnosis::rules::followed_leader;
 use jiff::Timestamp;
 
 use super::cluster::Cluster;
 use super::journal::{Event, Journal, Outcome};
 use super::lease::Lease;
-use super::node::{NewStart, NodeAccess, Saved};
+use super::node::{MemberManager, NewStart, Saved};
 use super::options::Options;
 use super::patience::Patience;
 use super::refusals::{self, Refusal};
+use super::state::{Earlier, ReplacementState, Target};
 use super::steps::{self, Facts, StepFailure, StepId};
 use super::take_back::put_back;
-use super::world::{Earlier, Target, World};
 use super::{etcd_lock, hashes};
 
 /// Between two looks.
@@ -35,13 +35,13 @@ const REMOVAL: u32 = 15;
 /// How many seconds it may take until a lost quorum shows, which a step has just failed by.
 const SHOWS: u32 = 5;
 /// What an election or a compaction causes for a moment.
-const MAY_PASS: &[&str] = &[
-    "quorum-lost",
-    "quorum-would-be-lost",
-    "change-would-be-refused",
-    "list-not-current",
-    "lists-differ",
-    "hash-unknown",
+const MAY_PASS: &[RefusalId] = &[
+    RefusalId::QuorumLost,
+    RefusalId::QuorumWouldBeLost,
+    RefusalId::ChangeWouldBeRefused,
+    RefusalId::ListNotCurrent,
+    RefusalId::ListsDiffer,
+    RefusalId::HashUnknown,
 ];
 
 /// `20261122T101530Z`: sorts by time and is fit for file and container names.
@@ -70,7 +70,7 @@ pub struct Context<'a> {
     /// etcd.
     pub cluster: &'a Cluster,
     /// The target's node.
-    pub node: &'a dyn NodeAccess,
+    pub node: &'a dyn MemberManager,
     /// The user's choices.
     pub options: &'a Options,
     /// The journal.
@@ -96,7 +96,7 @@ pub struct Context<'a> {
     /// The definition before.
     pub saved: Option<Saved>,
     /// The last look.
-    pub world: World,
+    pub state: ReplacementState,
     /// The lease of the lock in etcd, and whom to ask to keep it alive.
     pub lease: Rc<Lease>,
     /// Which survivor to ask next.
@@ -109,7 +109,7 @@ pub struct Context<'a> {
 impl Context<'_> {
     /// What goes on with this very run.
     pub fn resume_command(&self) -> String {
-        self.options.resume_command(&self.world.target.name)
+        self.options.resume_command(&self.state.target.name)
     }
 
     /// The user asked to stop.
@@ -155,9 +155,9 @@ impl Context<'_> {
     async fn look_at(&mut self, hashes: bool) -> Result<(), StepFailure> {
         let (observation, node) =
             futures_util::join!(self.cluster.observe_members(hashes), self.node.observe());
-        self.world.observation = observation?;
-        self.world.node = node?;
-        self.world.earlier = Some(Earlier {
+        self.state.observation = observation?;
+        self.state.node = node?;
+        self.state.earlier = Some(Earlier {
             run: self.run.clone(),
             old_id: self.old_id,
         });
@@ -168,7 +168,7 @@ impl Context<'_> {
     /// The lease is kept alive through every other member, healthy at this moment or not: an election makes all
     /// of them look unhealthy.
     pub(super) fn tell_lease_whom_to_ask(&self) {
-        let others = self.world.others();
+        let others = self.state.others();
         let endpoints = others.iter().filter_map(|peer| peer.seen.endpoint.clone());
         *self.lease.endpoints.borrow_mut() = endpoints.collect();
     }
@@ -183,7 +183,7 @@ impl Context<'_> {
             self.look_afresh().await?;
             let checked = self.refuse_if_needed();
             let may_pass = matches!(&checked, Err(StepFailure::Refused(refusals))
-                if refusals.iter().all(|refusal| may_pass(refusal, &self.world)));
+                if refusals.iter().all(|refusal| may_pass(refusal, &self.state)));
             if !may_pass || !patience.lasts() {
                 return checked;
             }
@@ -197,7 +197,7 @@ impl Context<'_> {
     /// # Errors
     /// The journal cannot be written.
     pub fn begin_again_if_needed(&mut self) -> Result<(), StepFailure> {
-        let Some(id) = self.world.id_to_remove() else {
+        let Some(id) = self.state.id_to_remove() else {
             return Ok(());
         };
         if Some(id) == self.old_id {
@@ -220,7 +220,7 @@ impl Context<'_> {
             locked: self.facts.locked,
             ..Facts::default()
         };
-        self.world.earlier = Some(Earlier {
+        self.state.earlier = Some(Earlier {
             run: self.run.clone(),
             old_id: self.old_id,
         });
@@ -258,7 +258,7 @@ impl Context<'_> {
 
     /// All refusals that stand, as a failure.
     pub fn refuse_if_needed(&self) -> Result<(), StepFailure> {
-        let standing: Vec<Refusal> = refusals::check(&self.world, self.options)
+        let standing: Vec<Refusal> = refusals::check(&self.state, self.options)
             .into_iter()
             .filter(|refusal| !refusal.overridden)
             .collect();
@@ -272,8 +272,8 @@ impl Context<'_> {
     /// How the new start differs.
     pub fn new_start(&self) -> NewStart {
         NewStart {
-            initial_cluster: self.world.initial_cluster(),
-            removed: self.world.node.forbidden.clone(),
+            initial_cluster: self.state.initial_cluster(),
+            removed: self.state.node.forbidden.clone(),
         }
     }
 
@@ -293,7 +293,7 @@ impl Context<'_> {
 
     /// The same for a later turn.
     pub(super) fn endpoint_at(&self, turn: usize) -> Result<String, StepFailure> {
-        let mut survivors = self.world.survivors();
+        let mut survivors = self.state.survivors();
         survivors.sort_by_key(|peer| {
             std::cmp::Reverse(peer.seen.status.value().map(|s| s.raft_applied_index))
         });
@@ -317,10 +317,10 @@ impl Context<'_> {
         let mut patience = Patience::of(SHOWS);
         loop {
             if let Ok(observation) = self.cluster.observe_members(false).await {
-                self.world.observation = observation;
+                self.state.observation = observation;
             }
-            let is_led = followed_leader(&self.world.observation).is_some();
-            if !is_led && self.world.survivors().is_empty() {
+            let is_led = followed_leader(&self.state.observation).is_some();
+            if !is_led && self.state.survivors().is_empty() {
                 break;
             }
             if self.stop.is_set() || !patience.lasts() {
@@ -344,9 +344,9 @@ impl Context<'_> {
     /// restart of one that lives would take the quorum away.
     pub(super) fn no_survivor(&self) -> StepFailure {
         let resume = self.resume_command();
-        let down = self.world.to_bring_back();
+        let down = self.state.to_bring_back();
         let error = if down.is_empty() {
-            let others = self.world.others();
+            let others = self.state.others();
             let others = others
                 .iter()
                 .map(|peer| format!("\"{}\"", peer.listed.label()));
@@ -392,7 +392,7 @@ impl Context<'_> {
     pub async fn current_list(&self) -> Result<Vec<ListedMember>, StepFailure> {
         let client = self.survivor().await?;
         let read = client.read(false).await?;
-        if Some(read.header.cluster_id) != self.world.observation.cluster_id {
+        if Some(read.header.cluster_id) != self.state.observation.cluster_id {
             return Err(StepFailure::failed(format!(
                 "{} answers for another cluster, {}",
                 client.endpoint(),
@@ -405,7 +405,7 @@ impl Context<'_> {
             ids.sort_unstable();
             ids
         };
-        for peer in self.world.survivors() {
+        for peer in self.state.survivors() {
             let Some(endpoint) = &peer.seen.endpoint else {
                 continue;
             };
@@ -425,9 +425,9 @@ impl Context<'_> {
     /// Promotes a learner through the leader.
     pub async fn promote(&self, id: MemberId) -> Result<(), StepFailure> {
         self.still_ours().await?;
-        let leader = self.world.leader();
+        let leader = self.state.leader();
         let endpoint = self
-            .world
+            .state
             .survivors()
             .into_iter()
             .find(|peer| Some(peer.listed.id) == leader)
@@ -443,47 +443,47 @@ impl Context<'_> {
 
 /// Whether a refusal may be over in a moment. A target that is replaced because its data differs
 /// looks healthy while its hash cannot be compared.
-pub(super) fn may_pass(refusal: &Refusal, world: &World) -> bool {
-    let target = world.entry().map(|entry| entry.id);
-    let is_hopeless = refusal.id == "hash-unknown" && hashes::take_too_long(world);
-    (MAY_PASS.contains(&refusal.id.as_str()) && !is_hopeless)
-        || (refusal.id == "target-healthy"
-            && target.is_some_and(|id| !hashes::is_compared(world, id)))
+pub(super) fn may_pass(refusal: &Refusal, state: &ReplacementState) -> bool {
+    let target = state.entry().map(|entry| entry.id);
+    let is_hopeless = refusal.id == RefusalId::HashUnknown && hashes::take_too_long(state);
+    (MAY_PASS.contains(&refusal.id) && !is_hopeless)
+        || (refusal.id == RefusalId::TargetHealthy
+            && target.is_some_and(|id| !hashes::is_compared(state, id)))
 }
 
-/// Puts the first world together.
+/// Puts the first state together.
 ///
 /// # Errors
 /// The node could not be looked at.
-pub async fn first_world(
+pub async fn first_state(
     cluster: &Cluster,
-    node: &dyn NodeAccess,
+    node: &dyn MemberManager,
     observation: diagnosis::model::Observation,
     mut target: Target,
     earlier: Option<Earlier>,
-) -> Result<World, ShownError> {
+) -> Result<ReplacementState, ShownError> {
     let view = node.observe().await?;
     super::target::complete(&mut target, &view.settings);
-    let mut world = World {
+    let mut state = ReplacementState {
         observation,
         target,
         node: view,
         foreign_lock: None,
         earlier,
     };
-    let endpoint = world
+    let endpoint = state
         .most_advanced()
         .and_then(|peer| peer.seen.endpoint.clone());
     if let Some(endpoint) = endpoint
         && let Ok(client) = cluster.client(&endpoint).await
         && let Ok(Some(holder)) = etcd_lock::holder(&client).await
     {
-        let ours = world.earlier.as_ref().map(|earlier| earlier.run.as_str());
+        let ours = state.earlier.as_ref().map(|earlier| earlier.run.as_str());
         if Some(holder.run.as_str()) != ours {
-            world.foreign_lock = Some(holder);
+            state.foreign_lock = Some(holder);
         }
     }
-    Ok(world)
+    Ok(state)
 }
 
 /// Where and why a run ended before its end.
@@ -518,7 +518,7 @@ async fn every_step(context: &mut Context<'_>) -> Result<(), Ended> {
     };
     for step in steps::ALL {
         let id = step.id();
-        if step.is_done(&context.world, &context.facts, context.options) {
+        if step.is_done(&context.state, &context.facts, context.options) {
             context.printer.note(&format!("{id:>11}  nothing to do"));
             continue;
         }

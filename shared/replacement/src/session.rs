@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What every command that looks at a member begins with: access, the member, its node, the world;
+//! What every command that looks at a member begins with: access, the member, its node, the state;
 //! and what every command that changes something works with: the journal and the context.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
@@ -11,24 +11,25 @@ use base::shell::quote;
 use cli::output::Printer;
 use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
-use diagnosis::model::{ClusterId, MemberId, Observation};
+use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
 use jiff::Timestamp;
 
 use super::cluster::Cluster;
-use super::hashes;
+
 use super::journal::{
     Event, Journal, Outcome, RESCUE_AFTER, RESCUE_BEFORE, Run, definition_in, is_at_work, load_all,
 };
 use super::node::{
-    self, HelperSource, LOCK_FILE, NodeAccess, Opening, RECORD_FILE, RunRecord, Saved,
+    self, HelperSource, LOCK_FILE, MemberManager, Opening, RECORD_FILE, RunRecord, Saved,
 };
+use super::node_view::LockHolder;
 use super::options::Options;
 use super::refusals::Refusal;
-use super::run::{Context, StopFlag, first_world, stamp};
+use super::run::{Context, StopFlag, first_state, stamp};
+use super::state::{Earlier, ReplacementState};
 use super::steps::{Facts, StepId};
 use super::target::{self, Found};
 use super::which_cluster;
-use super::world::{Earlier, LockHolder, World};
 
 /// How often it is looked again where the survivors' data could not be compared: a compaction or a
 /// lagging member, as a rule, and over in a moment.
@@ -42,11 +43,11 @@ pub struct Session {
     /// etcd.
     pub cluster: Cluster,
     /// Its node.
-    pub node: Box<dyn NodeAccess>,
+    pub node: Box<dyn MemberManager>,
     /// The user's choices.
     pub options: Options,
-    /// The world.
-    pub world: World,
+    /// The state.
+    pub state: ReplacementState,
     /// The unfinished run of this member.
     pub unfinished: Option<Run>,
     /// The run's id: the unfinished one's, else a new one.
@@ -132,7 +133,7 @@ impl Session {
                 let old = unfinished.as_ref().and_then(|run| run.old_id);
                 let is_listed = observation.listed().any(|(l, _)| Some(l.id) == old);
                 let rescue = unfinished.as_ref().and_then(|run| rescue(run, is_listed));
-                if let Some(rescue) = rescue.filter(|_| refusal.id == "process-absent") {
+                if let Some(rescue) = rescue.filter(|_| refusal.id == RefusalId::ProcessAbsent) {
                     refusal.remedy = format!("{rescue}. Else: {}", refusal.remedy);
                 }
                 return Ok(Opened::Refused(refusal));
@@ -143,33 +144,33 @@ impl Session {
             run: run.run.clone(),
             old_id: run.old_id,
         });
-        let mut world =
-            first_world(&cluster, node.as_ref(), observation, found.target, earlier).await?;
+        let mut state =
+            first_state(&cluster, node.as_ref(), observation, found.target, earlier).await?;
         if unfinished.is_none()
             && adopt
-            && let Some(record) = world.node.record.clone()
+            && let Some(record) = state.node.record.clone()
         {
             refuse_another_cluster(&record.member, &record.cluster, cluster_id)?;
             let taken = adopted(&record);
             run.clone_from(&taken.run);
-            world.earlier = Some(Earlier {
+            state.earlier = Some(Earlier {
                 run: taken.run.clone(),
                 old_id: taken.old_id,
             });
-            if world.foreign_lock.as_ref().is_some_and(|l| l.run == run) {
-                world.foreign_lock = None;
+            if state.foreign_lock.as_ref().is_some_and(|l| l.run == run) {
+                state.foreign_lock = None;
             }
             node.work_for(&run);
             unfinished = Some(taken);
         }
         if let Some(run) = &mut unfinished
-            && another_machine_worked_on(run, world.node.lock.as_ref())
+            && another_machine_worked_on(run, state.node.lock.as_ref())
         {
             run.furthest = Some(StepId::Verify);
         }
         if let Some(over) = unfinished
             .as_ref()
-            .filter(|run| !adopt && is_over(run, &world, now))
+            .filter(|run| !adopt && is_over(run, &state, now))
         {
             Journal::open(&options.runs()?, &over.run)?.write(Event::Finished {
                 outcome: Outcome::Overtaken,
@@ -177,23 +178,23 @@ impl Session {
             let (options, settings) = asked;
             return Box::pin(Self::open(options, settings, name, adopt)).await;
         }
-        if world.hangs_in_a_handshake() {
+        if state.hangs_in_a_handshake() {
             // A busy machine is slow; one that is frozen stays so.
-            world.observation = cluster.observe_patiently().await?;
+            state.observation = cluster.observe_patiently().await?;
         }
         for _ in 1..HASH_TRIES {
-            if hashes::not_compared(&world).is_none() || hashes::take_too_long(&world) {
+            if !state.should_compare_again() {
                 break;
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
-            world.observation = cluster.observe_members(true).await?;
+            state.observation = cluster.observe_members(true).await?;
         }
-        let facts = facts_of(unfinished.as_ref(), &world, now);
+        let facts = facts_of(unfinished.as_ref(), &state, now);
         Ok(Opened::Ready(Box::new(Self {
             cluster,
             node,
             options,
-            world,
+            state,
             unfinished,
             run,
             facts,
@@ -222,7 +223,7 @@ impl Session {
         // The journal is open, which only one process can have: all that wrote there before ended.
         let known_here = load_all(&runs)?.into_iter().find(|run| run.run == self.run);
         if has_gone_on(self.unfinished.as_ref(), known_here.as_ref()) {
-            let name = &self.world.target.name;
+            let name = &self.state.target.name;
             return Err(ShownError::refused(format!(
                 "another process has worked on the replacement of \"{name}\" since it was looked at"
             ))
@@ -241,7 +242,7 @@ impl Session {
             .to_string();
         let old_id = match unfinished {
             Some(run) => run.old_id,
-            None => self.world.id_to_remove(),
+            None => self.state.id_to_remove(),
         };
         let who = unfinished.map_or_else(who, |run| run.who.clone());
         let furthest = unfinished.and_then(|run| run.furthest);
@@ -253,12 +254,12 @@ impl Session {
             })?;
         } else {
             // Nobody may answer where a run is taken over: its record knows.
-            let observed = self.world.observation.cluster_id;
+            let observed = self.state.observation.cluster_id;
             let observed = || observed.map(|id| id.to_string()).unwrap_or_default();
             journal.write(Event::Begun {
                 run: self.run.clone(),
                 who: who.clone(),
-                member: self.world.target.name.clone(),
+                member: self.state.target.name.clone(),
                 named: named.to_owned(),
                 cluster: unfinished.map_or_else(observed, |run| run.cluster.clone()),
                 old_id,
@@ -271,7 +272,7 @@ impl Session {
             })?;
         }
         let mut facts = self.facts.clone();
-        let record = self.world.node.record.as_ref();
+        let record = self.state.node.record.as_ref();
         // One that was cut off between its parts is saved again: the record on the node may be missing.
         let kept = journal.kept_definition()?;
         let mut saved = kept.filter(|_| is_saved);
@@ -303,7 +304,7 @@ impl Session {
             old_id,
             facts,
             saved,
-            world: self.world.clone(),
+            state: self.state.clone(),
             lease: std::rc::Rc::default(),
             turn: 0,
             api_server: None,
@@ -406,18 +407,19 @@ fn has_gone_on(read: Option<&Run>, now: Option<&Run>) -> bool {
 
 /// Whether another machine has brought the run to its end long ago: a voter is in the old one's place, and
 /// what the run had laid beside the data was taken away.
-fn is_over(run: &Run, world: &World, now: Timestamp) -> bool {
+fn is_over(run: &Run, state: &ReplacementState, now: Timestamp) -> bool {
     let is_long_ago = run
         .last_at
         .is_some_and(|last| now.duration_since(last).as_secs() > LONG_AGO_SECONDS);
-    let is_joined = world
+    let is_joined = state
         .entry()
         .is_some_and(|entry| entry.is_started() && !entry.is_learner);
-    let node = &world.node;
+    let node = &state.node;
     let mut obstacles = node.obstacles.iter();
-    let is_read = !obstacles.any(|o| ["helper-failed", "no-helper"].contains(&&*o.refusal));
+    let is_read =
+        !obstacles.any(|o| [RefusalId::HelperFailed, RefusalId::NoHelper].contains(&o.refusal));
     let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
-    is_long_ago && is_joined && world.entry_is_ours() && is_read && is_clean
+    is_long_ago && is_joined && state.entry_is_ours() && is_read && is_clean
 }
 
 /// What the record on the node has of the member that this run is to remove. Until a run that began
@@ -450,7 +452,7 @@ fn adopted(record: &RunRecord) -> Run {
     }
 }
 
-fn facts_of(unfinished: Option<&Run>, world: &World, now: Timestamp) -> Facts {
+fn facts_of(unfinished: Option<&Run>, state: &ReplacementState, now: Timestamp) -> Facts {
     let anew = Facts {
         stamp: stamp(now),
         snapshot_stamp: stamp(now),
@@ -459,7 +461,7 @@ fn facts_of(unfinished: Option<&Run>, world: &World, now: Timestamp) -> Facts {
     let Some(run) = unfinished else {
         return anew;
     };
-    let to_remove = world.id_to_remove();
+    let to_remove = state.id_to_remove();
     if to_remove.is_some() && to_remove != run.old_id {
         // The member that it added is replaced in turn: nothing of that is done.
         return Facts {

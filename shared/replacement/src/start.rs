@@ -2,12 +2,13 @@
 
 //! The table of where a replacement starts.
 
+use diagnosis::model::RefusalId;
 use serde::Serialize;
 
+use super::state::{EntryState, ProcessState};
 use super::steps::StepId;
-use super::world::{EntryState, ProcessState};
 
-/// Where a replacement starts from one state of the world.
+/// Where a replacement starts from one state of the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub enum Start {
@@ -21,7 +22,7 @@ pub enum Start {
     /// Not at all.
     Refused {
         /// The refusal's id.
-        refusal: &'static str,
+        refusal: RefusalId,
         /// Why.
         why: &'static str,
     },
@@ -53,11 +54,11 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
     let at = |step, why| Start::At { step, why };
     match (entry, process) {
         (_, Absent) => Start::Refused {
-            refusal: "process-absent",
+            refusal: RefusalId::ProcessAbsent,
             why: "there is no process to take the settings from: the machine or its etcd is gone from it",
         },
         (ListedStarted, RunningAsMember) => Start::Refused {
-            refusal: "target-healthy",
+            refusal: RefusalId::TargetHealthy,
             why: "it is the listed member and answers: there is nothing to cure, unless its data differs",
         },
         (ListedStarted, RunningForeign) => at(
@@ -109,9 +110,9 @@ pub fn markdown() -> String {
     let mut text = String::from(
         "# Where a replacement starts\n\n\
          Generated from `shared/replacement/src/start.rs`; a test keeps it in step.\n\n\
-         The world decides, not the history: what the member list says of the target, and what its \
+         The state decides, not the history: what the member list says of the target, and what its \
          process does. Before the step named here come observe, lock, snapshot and save; steps that \
-         the world shows to be done are skipped.\n\n\
+         the state shows to be done are skipped.\n\n\
          | in the member list | process | first step that changes the member | why |\n\
          |---|---|---|---|\n",
     );

@@ -8,6 +8,7 @@ use super::journal::{Event, Outcome};
 use super::refusals::Refusal;
 use super::run::Context;
 use super::steps::{StepFailure, StepId};
+use diagnosis::model::RefusalId;
 
 impl Context<'_> {
     /// Whether nothing that lasts was done yet: the old member is still listed; or, where there was
@@ -19,8 +20,8 @@ impl Context<'_> {
         };
         // A list from one member's memory may be older than the removal, after which the data is
         // set aside: the old process would start with an empty folder.
-        let is_current = self.world.observation.has_current_list();
-        (is_current || is_untouched) && self.world.observation.listed().any(|(l, _)| l.id == old)
+        let is_current = self.state.observation.has_current_list();
+        (is_current || is_untouched) && self.state.observation.listed().any(|(l, _)| l.id == old)
     }
 
     /// The process as it was saved.
@@ -28,7 +29,7 @@ impl Context<'_> {
         let Some(saved) = self.saved.clone() else {
             return Ok(());
         };
-        let is_healthy = self.world.target_health().is_some_and(|h| h.is_healthy());
+        let is_healthy = self.state.target_health().is_some_and(|h| h.is_healthy());
         match self.node.restore(&saved).await {
             // Somebody made it anew meanwhile, and it is well: there is nothing to bring back.
             Err(error) if is_healthy => {
@@ -53,7 +54,7 @@ pub(super) async fn put_back(context: &mut Context<'_>) -> Result<bool, StepFail
     if !context.can_be_put_back() {
         return Ok(false);
     }
-    let left = context.world.node.lock.as_ref();
+    let left = context.state.node.lock.as_ref();
     let has_traces = context.saved.is_some() || left.is_some_and(|l| l.run == context.run);
     if has_traces {
         // Only who holds the locks may touch what an earlier life of this run did.
@@ -111,12 +112,12 @@ async fn take_back(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
 
 /// The old member is gone for good: takes the new one's entry away while it has no vote.
 async fn withdraw(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
-    if !context.world.observation.has_current_list() {
+    if !context.state.observation.has_current_list() {
         return Err(StepFailure::failed(
             "the member list is not known to be current, so it is not known what is left to take back",
         ));
     }
-    let Some(entry) = context.world.entry().cloned() else {
+    let Some(entry) = context.state.entry().cloned() else {
         if context.facts.furthest < Some(StepId::Add) {
             return Err(too_late(
                 context,
@@ -129,7 +130,7 @@ async fn withdraw(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
         return Ok(Outcome::Withdrawn);
     };
     if entry.is_started() && !entry.is_learner {
-        let health = context.world.target_health();
+        let health = context.state.target_health();
         if let Some(reason) = health.as_ref().and_then(|health| health.reason()) {
             // Closed all the same: a replacement of its own begins with all refusals.
             let again = context.options.command(&format!("node {}", entry.name));
@@ -147,12 +148,12 @@ async fn withdraw(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
 }
 
 fn too_late(context: &Context<'_>, sentence: &str) -> StepFailure {
-    StepFailure::Refused(vec![Refusal {
-        id: "too-late".to_owned(),
-        ..Refusal::new(
+    StepFailure::Refused(vec![
+        Refusal::new(
+            RefusalId::TooLate,
             sentence,
             "go on instead: a new member that is broken, too, is replaced in turn",
         )
-        .with([context.resume_command()])
-    }])
+        .with([context.resume_command()]),
+    ])
 }

@@ -9,7 +9,7 @@ use diagnosis::model::{
     EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation, Via,
 };
 
-use super::world::Target;
+use super::state::Target;
 
 /// The member that is meant, and the process that runs it.
 #[derive(Clone, Debug, Default)]

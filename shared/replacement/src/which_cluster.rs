@@ -10,8 +10,9 @@ use diagnosis::model::{
 };
 use diagnosis::rules::parse_initial_cluster;
 
+use super::node_view::WalIdentity;
+use super::state::Target;
 use super::target::urls;
-use super::world::{Target, WalIdentity};
 
 /// Who answered, if anybody.
 pub fn header_of(member: &MemberObservation) -> Option<ResponseHeader> {
@@ -123,7 +124,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::tests::made::{dead, healthy, world};
+    use crate::tests::made::{dead, healthy, state};
     use diagnosis::model::{ListedMember, MemberId, Probe, ReadProbe};
 
     const EVENTS: ClusterId = ClusterId(0xe7);
@@ -159,7 +160,7 @@ mod tests {
 
     #[test]
     fn the_cluster_that_lists_the_target_is_the_one_that_is_meant() {
-        let mut both = world(vec![healthy(1), healthy(2), healthy(3)]).observation;
+        let mut both = state(vec![healthy(1), healthy(2), healthy(3)]).observation;
         both.members.push(of_events(1, &[1, 2, 3]));
         both.members.push(of_events(3, &[1, 2, 3]));
         assert_eq!(having(&both, &target(2382)), Some(EVENTS));
@@ -176,7 +177,7 @@ mod tests {
     /// Removed, wiped, and started with a list of itself alone.
     #[test]
     fn a_cluster_of_the_target_alone_is_not_where_it_belongs() {
-        let mut lost = world(vec![healthy(1), healthy(3)]).observation;
+        let mut lost = state(vec![healthy(1), healthy(3)]).observation;
         lost.members.push(of_events(2, &[2]));
         assert_eq!(having(&lost, &target(2382)), None);
         assert_eq!(strangers(&lost), []);
@@ -184,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_process_tells_by_its_own_list_whether_it_was_made_for_this_cluster() {
-        let observation = world(vec![healthy(1), dead(2), healthy(3)]).observation;
+        let observation = state(vec![healthy(1), dead(2), healthy(3)]).observation;
         let says = |list: &str| {
             let list = format!("--initial-cluster={list}");
             let config = EtcdConfig::from_command(["etcd", "--name=etcd-n2", &list], []);

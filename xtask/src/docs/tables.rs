@@ -43,14 +43,16 @@ fn refusals() -> String {
          that was stopped is started again. A refusal without a flag cannot be overridden.\n\n\
          | id | refused when | why | override |\n|---|---|---|---|\n",
     );
-    for kind in replacement::refusals::ALL.iter().copied().flatten() {
+    for kind in diagnosis::model::RefusalId::ALL {
         let flag = kind
-            .override_flag
+            .override_flag()
             .map_or("none".to_owned(), |flag| format!("`{flag}`"));
         let _ = writeln!(
             text,
             "| `{}` | {} | {} | {flag} |",
-            kind.id, kind.title, kind.why
+            kind,
+            kind.title(),
+            kind.why()
         );
     }
     text

@@ -7,7 +7,7 @@ use clap::Args;
 use cli::output::Printer;
 use replacement::journal::{Run, load_all};
 use replacement::node::Leftover;
-use replacement::refusals::Refusal;
+use replacement::refusals::{Refusal, RefusalId};
 use replacement::session::{Opened, Session};
 
 use crate::args::ReplaceArgs;
@@ -84,7 +84,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         }
     }
     Ok(if kept == leftovers.len() {
-        let command = session.options.cleanup_command(&session.world.target.name);
+        let command = session.options.cleanup_command(&session.state.target.name);
         printer.note(&format!(
             "each goes only by its name: type it when asked in a terminal, or give `--confirm NAME` to `{command}`"
         ));
@@ -100,31 +100,31 @@ fn elsewhere(session: &Session) -> Result<Option<String>, ShownError> {
         return Ok(None);
     }
     let runs = load_all(&session.options.runs()?)?;
-    let of_member = |run: &Run| run.member == session.world.target.name;
+    let of_member = |run: &Run| run.member == session.state.target.name;
     let mut runs = runs.into_iter().filter(of_member);
     Ok(runs.find_map(|run| run.aside_dir))
 }
 
 /// While anything is unfinished or not well, what was set aside may still be needed.
 fn not_yet(session: &Session) -> Option<Refusal> {
-    let name = &session.world.target.name;
-    if session.unfinished.is_some() || session.world.node.lock.is_some() {
-        return Some(Refusal {
-            id: "unfinished".to_owned(),
-            ..Refusal::new(
+    let name = &session.state.target.name;
+    if session.unfinished.is_some() || session.state.node.lock.is_some() {
+        return Some(
+            Refusal::new(
+                RefusalId::Unfinished,
                 format!("the replacement of \"{name}\" is not finished"),
                 "finish it first",
             )
-            .with([session.options.resume_command(name)])
-        });
+            .with([session.options.resume_command(name)]),
+        );
     }
     let healthy = session
-        .world
+        .state
         .target_health()
         .is_some_and(|h| h.is_healthy());
-    (!healthy).then(|| Refusal {
-        id: "not-healthy".to_owned(),
-        ..Refusal::new(
+    (!healthy).then(|| {
+        Refusal::new(
+            RefusalId::NotHealthy,
             format!("member \"{name}\" is not healthy: what was set aside may still be needed"),
             "see what is wrong first",
         )

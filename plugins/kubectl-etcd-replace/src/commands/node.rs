@@ -64,7 +64,7 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         ));
     }
     let plan = plan(
-        &session.world,
+        &session.state,
         &session.facts,
         &session.options,
         session.node.as_ref(),
@@ -81,7 +81,7 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         return Ok(exit::PLANNED);
     }
     if !args.yes {
-        match ask(printer, &session.world.target.name).await? {
+        match ask(printer, &session.state.target.name).await? {
             Consent::Given => {}
             Consent::NotAsked => {
                 printer.note("nothing was changed: there is no terminal to ask on, and no `--yes`");

@@ -43,7 +43,7 @@ pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> 
     if session.unfinished.is_none() {
         return Err(unfinished::nothing(&name));
     }
-    let record = session.world.node.record.as_ref();
+    let record = session.state.node.record.as_ref();
     if replace.aside_dir.is_none()
         && let Some(folder) = record
             .and_then(|record| record.aside_dir.as_ref())
@@ -58,7 +58,7 @@ pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> 
         .hinted("give the same flag again: the old data is on its way there"));
     }
     let plan = plan(
-        &session.world,
+        &session.state,
         &session.facts,
         &session.options,
         session.node.as_ref(),

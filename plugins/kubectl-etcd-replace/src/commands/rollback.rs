@@ -50,7 +50,7 @@ pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError
         return Err(unfinished::nothing(&name));
     }
     if !args.yes {
-        match ask(printer, &session.world.target.name).await? {
+        match ask(printer, &session.state.target.name).await? {
             Consent::Given => {}
             _ => {
                 printer.note("nothing was changed");
@@ -73,21 +73,21 @@ pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError
         Some(Ok(Outcome::RolledBack)) => {
             printer.data(&format!(
                 "taken back: \"{}\" is as it was before",
-                session.world.target.name
+                session.state.target.name
             ));
             Ok(exit::DONE)
         }
         Some(Ok(Outcome::Overtaken)) => {
             printer.data(&format!(
                 "nothing to take back: a voter is in the place of the old \"{}\"; the replacement is closed",
-                session.world.target.name
+                session.state.target.name
             ));
             Ok(exit::DONE)
         }
         Some(Ok(_)) => {
             printer.data(&format!(
                 "withdrawn: the new entry of \"{}\" is removed, its process is stopped, and all its data is kept; the old member was removed and does not come back",
-                session.world.target.name
+                session.state.target.name
             ));
             Ok(exit::DONE)
         }

@@ -7,7 +7,7 @@ use cluster::access::{self, args::AccessArgs};
 use replacement::cluster::Cluster;
 use replacement::etcd_lock;
 use replacement::journal::{Run, load_all, runs_folder};
-use replacement::world::LockHolder;
+use replacement::node_view::LockHolder;
 use serde::Serialize;
 
 use crate::exit;

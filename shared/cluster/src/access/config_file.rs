@@ -25,6 +25,9 @@ pub fn parse_config_file(path: &str, text: &str) -> Option<EtcdConfig> {
                     config.flags.insert(format!("{prefix}{entry}"), text);
                 }
             }
+        } else if name == "discovery-config" && value.is_object() {
+            // Only its presence matters, and it can contain a password.
+            config.flags.insert(name.clone(), "set".to_owned());
         } else if let Some(text) = scalar(value) {
             config.flags.insert(name.clone(), text);
         }

@@ -40,5 +40,5 @@ pub use settings::{Login, Origin, Settings};
 pub use silent_hosts::SilentHosts;
 pub use source::docker::{EngineTarget, endpoints_of, targets as engine_targets};
 pub use source::kubernetes::selection as kubernetes_selection;
-pub use source::local::{local_config, local_distribution};
+pub use source::local::local_config;
 pub use topology_cache::{CacheKeys, Topology, TopologyCache};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use base::human::human_time;
-use diagnosis::model::{AccessReport, ProcessObservation, Via};
+use diagnosis::model::{AccessReport, Distribution, ProcessObservation, Via};
 use net::{Pem, TlsMaterial};
 use tokio::sync::mpsc;
 
@@ -286,7 +286,9 @@ impl Opener {
         let mut seeds = local.endpoints();
         let source = format!(
             "{} on this machine ({})",
-            local.distribution,
+            local
+                .distribution
+                .map_or("the etcd process", Distribution::name),
             local.file.display()
         );
         let (looks, _) = mpsc::unbounded_channel();
@@ -313,6 +315,7 @@ impl Opener {
         let mut access =
             self.finish(Via::Local, source, seeds, tls, processes, kubernetes, None)?;
         access.manifest_folders = folders;
+        access.report.distribution = local.distribution;
         Ok(access)
     }
 
@@ -549,6 +552,7 @@ impl Opener {
         Ok(Access {
             report: AccessReport {
                 via,
+                distribution: None,
                 source,
                 flags: self.settings.flags.clone(),
                 from_cache: used_cache,

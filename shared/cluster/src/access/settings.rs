@@ -176,7 +176,7 @@ impl Settings {
         match via {
             Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
             Via::Docker => self.docker_origin == Origin::ContextFile || self.names_nodes_engines(),
-            Via::Local => false,
+            Via::Ssh | Via::Local => false,
             Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => true,
         }
     }

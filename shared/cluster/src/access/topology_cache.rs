@@ -222,6 +222,7 @@ mod tests {
             taken_at: Timestamp::now(),
             access: AccessReport {
                 via: Via::Endpoints,
+                distribution: None,
                 source: String::new(),
                 flags: Vec::new(),
                 from_cache: None,

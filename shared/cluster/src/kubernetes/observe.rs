@@ -102,6 +102,7 @@ pub async fn observe(
             "none",
             Discovered {
                 what: "nowhere to be seen".to_owned(),
+                distribution: None,
                 runs: Runs::Nowhere,
                 pods: Vec::new(),
                 endpoints: Vec::new(),
@@ -120,6 +121,7 @@ pub async fn observe(
             etcd: Some(EtcdPlace {
                 source: source.to_owned(),
                 what: etcd.what.clone(),
+                distribution: etcd.distribution,
                 static_pods: etcd.runs == Runs::StaticPods,
             }),
             nodes,

@@ -75,7 +75,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         asked: Vec::new(),
         hashes: Vec::new(),
         hash_revisions: None,
-        by_processes: access.report.via == Via::Docker && !options.only_known,
+        by_processes: matches!(access.report.via, Via::Docker | Via::Ssh) && !options.only_known,
         peers: Vec::new(),
         processes: Vec::new(),
         kubernetes: None,

@@ -55,6 +55,6 @@ fn blames_files(finding: &Finding) -> bool {
     };
     std::iter::once(&finding.id)
         .chain(&finding.echoes)
-        .filter_map(|id| catalogue.get(id))
+        .filter_map(|id| catalogue.get(id.as_str()))
         .any(|known| matches!(known.group, 'A'..='C') && known.severity >= Severity::Error)
 }

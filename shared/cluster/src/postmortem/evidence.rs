@@ -103,7 +103,7 @@ fn of_lost(lost: &LostData) -> Option<String> {
     };
     (!resources.is_empty()).then(|| {
         format!(
-            "this file lost the newest state of {}{more}; the other members have it",
+            "this file lost the newest state of {}{more}",
             resources.join(", ")
         )
     })

@@ -59,6 +59,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
         taken_at: Timestamp::now(),
         access: AccessReport {
             via: Via::Local,
+            distribution: None,
             source: "this machine".to_owned(),
             flags: Vec::new(),
             from_cache: None,

@@ -12,6 +12,9 @@ pub struct EtcdConfig {
     pub flags: BTreeMap<String, String>,
     /// Path of `--config-file`, where that is used.
     pub config_file: Option<String>,
+    /// The flags that were given on the command line, where etcd rejects unknown ones.
+    #[serde(skip)]
+    pub on_command_line: Vec<String>,
 }
 
 impl EtcdConfig {
@@ -65,6 +68,7 @@ impl EtcdConfig {
                 }
             };
             config.flags.insert(name.to_owned(), value);
+            config.on_command_line.push(name.to_owned());
         }
         config.config_file = config.flags.get("config-file").cloned();
         config

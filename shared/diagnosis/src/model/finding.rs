@@ -4,6 +4,40 @@ use serde::{Deserialize, Serialize};
 
 use super::MemberId;
 
+/// The id of a rule or of a log signature. The signatures are data, so this is not an enum.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct FindingId(pub(crate) String);
+
+impl FindingId {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<&etcd_logs::Finding> for FindingId {
+    fn from(found: &etcd_logs::Finding) -> Self {
+        Self(found.id.clone())
+    }
+}
+
+impl std::borrow::Borrow<str> for FindingId {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
+impl PartialEq<&str> for FindingId {
+    fn eq(&self, other: &&str) -> bool {
+        self.0 == *other
+    }
+}
+
+impl std::fmt::Display for FindingId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
 /// How bad a finding is. Ordered: the worst is the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -85,7 +119,7 @@ pub struct Remedy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Stable id, such as "db-multiref"; `kubectl etcd-health explain ID` tells more.
-    pub id: String,
+    pub id: FindingId,
     /// How bad.
     pub severity: Severity,
     /// About whom.
@@ -102,7 +136,7 @@ pub struct Finding {
     pub reference: String,
     /// Ids of findings and log signatures that only follow from this one.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub echoes: Vec<String>,
+    pub echoes: Vec<FindingId>,
     /// Among findings of one severity the one with the higher rank is the better explanation.
     pub rank: u8,
 }

@@ -2,6 +2,7 @@
 
 //! Plain data of the pipeline: serialisable, no I/O in here.
 
+mod distribution;
 mod etcd_config;
 mod finding;
 mod health;
@@ -13,12 +14,15 @@ mod observation;
 mod pod;
 mod probe;
 mod process;
+mod refusal;
+mod refusal_id;
 mod tls;
 mod verdict;
 mod version;
 
+pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
-pub use finding::{Evidence, Finding, Remedy, Severity, Subject};
+pub use finding::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
 pub use health::{MemberAssessment, MemberHealth};
 pub use id::{ClusterId, MemberId};
 pub use manifest::{ManifestFile, ManifestFolder};
@@ -31,6 +35,8 @@ pub use observation::{AccessReport, ListSource, OBSERVATION_SCHEMA, Observation,
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
+pub use refusal::Refusal;
+pub use refusal_id::RefusalId;
 pub use tls::{CertificateFacts, TlsObservation};
 pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, Verdict};
 pub use version::Version;

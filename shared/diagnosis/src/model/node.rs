@@ -3,6 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::Distribution;
+
 /// What the Kubernetes API says around etcd.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KubernetesObservation {
@@ -32,6 +34,8 @@ pub struct EtcdPlace {
     pub what: String,
     /// Whether etcd runs in static pods of the nodes.
     pub static_pods: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distribution: Option<Distribution>,
 }
 
 /// One Node object.

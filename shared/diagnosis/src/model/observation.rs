@@ -3,7 +3,9 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterId, KubernetesObservation, ListedMember, ManifestFolder, MemberObservation};
+use super::{
+    ClusterId, Distribution, KubernetesObservation, ListedMember, ManifestFolder, MemberObservation,
+};
 
 /// Name and version of the observation's JSON shape.
 pub const OBSERVATION_SCHEMA: &str = "kubectl-etcd/observation/v1";
@@ -18,6 +20,8 @@ pub enum Via {
     Docker,
     /// The files of the machine that the tool runs on.
     Local,
+    /// The files and processes of nodes, over ssh.
+    Ssh,
     /// Addresses from the Kubernetes API, asked straight.
     Api,
     /// `pods/portforward` of the Kubernetes API.
@@ -34,6 +38,7 @@ impl std::fmt::Display for Via {
             Self::Endpoints => "endpoints",
             Self::Docker => "docker",
             Self::Local => "local",
+            Self::Ssh => "ssh",
             Self::Api => "api",
             Self::ApiPortforward => "api-portforward",
             Self::ApiExec => "api-exec",
@@ -49,6 +54,9 @@ pub struct AccessReport {
     pub via: Via,
     /// Where it came from, in words, such as "flags --endpoints" or "docker engine unix:///…".
     pub source: String,
+    /// The distribution whose files were found on a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distribution: Option<Distribution>,
     /// Access flags to repeat in a remedy's command, such as `--docker-host ssh://root@10.0.0.1`.
     pub flags: Vec<String>,
     /// Whether the topology came from the cache because nothing else told it; from when, if so.
@@ -98,6 +106,12 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// The distribution that manages etcd. Files on a node take precedence over the Kubernetes API.
+    pub fn distribution(&self) -> Option<Distribution> {
+        let from_api = || self.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+        self.access.distribution.or_else(from_api)
+    }
+
     /// The listed members.
     pub fn listed(&self) -> impl Iterator<Item = (&ListedMember, &MemberObservation)> {
         self.members

@@ -47,6 +47,14 @@ pub struct ProcessObservation {
     pub pod: Option<PodFacts>,
 }
 
+impl ProcessObservation {
+    /// Whether this is a pod, or a container that a kubelet created for one.
+    pub fn is_kubelet_managed(&self) -> bool {
+        self.kind == ProcessKind::Pod
+            || (self.kind == ProcessKind::DockerContainer && self.name.starts_with("k8s_"))
+    }
+}
+
 /// What runs an etcd process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

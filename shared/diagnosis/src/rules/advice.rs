@@ -9,7 +9,8 @@ use base::shell::quote;
 use super::quorum::quorum_size;
 use super::{MemberView, RuleInput, parse_initial_cluster};
 use crate::model::{
-    AlarmKind, Finding, MemberHealth, ProcessKind, ProcessState, ResponseHeader, Version,
+    AlarmKind, Distribution, Finding, MemberHealth, ProcessKind, ProcessState, ResponseHeader,
+    Version,
 };
 
 impl RuleInput<'_> {
@@ -38,7 +39,9 @@ impl RuleInput<'_> {
         let kubernetes = self.observation.kubernetes.as_ref()?;
         let version: Version = kubernetes.version.as_ref()?.parse().ok()?;
         let is_pod = member.seen.process.as_ref()?.kind == ProcessKind::Pod;
-        let is_so = is_pod && self.maker() == "kubeadm" && version >= Version::new(1, 33, 0);
+        let is_so = is_pod
+            && self.observation.distribution() == Some(Distribution::Kubeadm)
+            && version >= Version::new(1, 33, 0);
         let node = member.seen.node.as_ref().filter(|_| is_so)?;
         Some(&node.name)
     }

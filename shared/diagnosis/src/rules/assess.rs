@@ -98,5 +98,5 @@ fn top_finding(findings: &[Finding], member: &MemberObservation) -> Option<Strin
     findings
         .iter()
         .find(|f| f.subject == subject)
-        .map(|f| f.id.clone())
+        .map(|f| f.id.to_string())
 }

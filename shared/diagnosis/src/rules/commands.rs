@@ -7,9 +7,9 @@ use std::path::Path;
 
 use base::shell::quote;
 
-use super::procedure::maker;
 use crate::model::{
-    MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation, ProcessState, Via,
+    Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
+    ProcessState, Via,
 };
 
 /// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
@@ -108,7 +108,7 @@ impl Commands<'_> {
     /// How to start a process that does not run; nothing where that is not ours to say, or would make
     /// it worse.
     pub(super) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
-        if process.config.is_true("force-new-cluster") || is_a_kubelets(process) {
+        if process.config.is_true("force-new-cluster") || process.is_kubelet_managed() {
             return None;
         }
         Some(match process.kind {
@@ -191,7 +191,7 @@ impl Commands<'_> {
                 let user = user.unwrap_or_default();
                 // The containers of OpenShift have the certificates in their environment, and all members'
                 // endpoints, where only this one is meant.
-                let etcdctl = if maker(self.0) == "openshift" {
+                let etcdctl = if self.0.distribution() == Some(Distribution::OpenShift) {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {
@@ -215,8 +215,9 @@ impl Commands<'_> {
             // are the machine's, too: kubeadm mounts them so.
             let mut here = self.0.members.iter().filter_map(|m| m.process.as_ref());
             let is_local = self.0.access.via == Via::Local;
-            let own =
-                here.find(|process| process.seen_on == HERE || is_local && is_a_kubelets(process));
+            let own = here.find(|process| {
+                process.seen_on == HERE || is_local && process.is_kubelet_managed()
+            });
             let own = own.map(certificates).unwrap_or_default();
             settings.extend(own.into_iter().map(|(variable, _, path)| (variable, path)));
         }
@@ -362,12 +363,6 @@ impl Commands<'_> {
             _ => "docker".to_owned(),
         }
     }
-}
-
-/// A pod, or a container that a kubelet made of one: whatever is done to it by hand, the kubelet makes
-/// another.
-pub(super) fn is_a_kubelets(process: &ProcessObservation) -> bool {
-    process.kind == ProcessKind::Pod || process.name.starts_with("k8s_")
 }
 
 /// The folder of a member's container that takes a file: its root, or, in a pod, its data, for of all that the

@@ -29,7 +29,7 @@ pub(super) fn attach_complaints(input: &RuleInput<'_>, findings: &mut [Finding])
             if !is_about(complaint, member, sick.len() == 1) {
                 continue;
             }
-            finding.echoes.push(complaint.id.clone());
+            finding.echoes.push(complaint.into());
             if lines < MOST_LINES {
                 lines += 1;
                 finding.evidence.push(Evidence {

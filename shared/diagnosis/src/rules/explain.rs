@@ -207,6 +207,6 @@ fn key(
         Reverse(finding.rank),
         place,
         finding.subject.to_string(),
-        finding.id.clone(),
+        finding.id.to_string(),
     )
 }

@@ -34,7 +34,7 @@ pub use family::membership::list_text;
 pub use health::member_health;
 pub use input::{MemberView, RuleInput};
 pub use log_reading::LogReading;
-pub use procedure::own_procedure;
+
 pub use quorum::{followed_leader, quorum_facts, quorum_size, tolerance};
 pub use reconfigure::{
     Refusal, Voter, removal_keeps_quorum, voters_of, would_add_be_accepted,

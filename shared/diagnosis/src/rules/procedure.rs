@@ -2,18 +2,17 @@
 
 //! Distributions that write etcd's settings themselves, and how a member is replaced there.
 
-use crate::model::{Observation, ProcessKind};
+use crate::model::{Distribution, ProcessKind};
 
-use super::commands::is_a_kubelets;
 use super::{MemberView, RuleInput};
 
 /// By whom etcd is run, and what to do instead of `kubectl etcd-replace`.
 ///
 /// RKE2 and k3s: a server whose settings name no other server starts a new, empty cluster where it finds
 /// no data (k3s pkg/etcd/etcd.go, newCluster), and the first server of a cluster names none.
-const PROCEDURES: &[(&str, &str)] = &[
+const PROCEDURES: &[(Distribution, &str)] = &[
     (
-        "rke2",
+        Distribution::Rke2,
         "RKE2 writes etcd's pod itself. See first that /etc/rancher/rke2/config.yaml on the node has \
          `server: https://ANOTHER_SERVER:9345` and the cluster's `token`: the first server has no \
          `server`, and without it the next start makes a new, empty cluster. Only then run \
@@ -22,7 +21,7 @@ const PROCEDURES: &[(&str, &str)] = &[
          anew.",
     ),
     (
-        "k3s",
+        Distribution::K3s,
         "k3s runs etcd itself. See first that /etc/rancher/k3s/config.yaml on the node (or the flags of \
          its unit) has `server: https://ANOTHER_SERVER:6443` and the cluster's `token` instead of \
          `cluster-init`: the first server has no `server`, and without it the next start makes a new, \
@@ -31,59 +30,37 @@ const PROCEDURES: &[(&str, &str)] = &[
          joins it anew.",
     ),
     (
-        "openshift",
+        Distribution::OpenShift,
         "OpenShift's operator writes etcd's pods itself: follow its procedure for replacing an unhealthy \
          etcd member.",
     ),
     (
-        "kops",
+        Distribution::Kops,
         "etcd-manager of kops looks after the members itself: move the data on the member's volume aside \
          and restart etcd-manager on that node.",
     ),
     (
-        "talos",
+        Distribution::Talos,
         "Talos runs etcd itself: follow its procedure for replacing a control-plane machine.",
     ),
     (
-        "pods",
+        Distribution::Operator,
         "An operator or StatefulSet looks after these pods: delete the broken pod together with its volume \
          claim, as the operator's documentation says.",
     ),
 ];
 
-/// How a distribution that looks after etcd itself replaces a member, by the discovery's name of it;
-/// nothing where `kubectl etcd-replace` does that.
-pub fn own_procedure(maker: &str) -> Option<&'static str> {
-    let known = PROCEDURES.iter().find(|(name, _)| *name == maker);
-    known.map(|(_, procedure)| *procedure)
-}
-
-/// By whom etcd is run here, as the discovery names it; nothing where that is not known.
-pub(super) fn maker(observation: &Observation) -> &str {
-    let kubernetes = observation.kubernetes.as_ref();
-    let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
-    let of_machine = observation.access.source.as_str();
-    match place {
-        _ if of_machine.starts_with("RKE2 on this machine") => "rke2",
-        _ if of_machine.starts_with("k3s on this machine") => "k3s",
-        Some(place) if place.what.contains("k3s") => "k3s",
-        Some(place) => &place.source,
-        None => "",
-    }
-}
-
 impl RuleInput<'_> {
-    /// By whom etcd is run here.
-    pub(super) fn maker(&self) -> &str {
-        maker(self.observation)
-    }
-
     /// Its own procedure for this member. A container that nobody but its engine looks after is ours to replace.
     pub(super) fn procedure_for(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let process = member.seen.process.as_ref();
         let is_container = process.is_some_and(|process| {
-            process.kind == ProcessKind::DockerContainer && !is_a_kubelets(process)
+            process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
         });
-        own_procedure(self.maker()).filter(|_| !is_container)
+        let distribution = self.observation.distribution().filter(|_| !is_container)?;
+        let (_, procedure) = PROCEDURES
+            .iter()
+            .find(|(known, _)| *known == distribution)?;
+        Some(procedure)
     }
 }

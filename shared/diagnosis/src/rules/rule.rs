@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{Evidence, Finding, Remedy, Severity, Subject};
+use crate::model::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
 
 /// How well a finding explains: bands of [`Finding::rank`].
 ///
@@ -46,7 +46,7 @@ impl Rule {
     /// A finding of this rule.
     pub fn finding(&self, subject: Subject, cause: impl Into<String>) -> Finding {
         Finding {
-            id: self.id.to_owned(),
+            id: FindingId(self.id.to_owned()),
             severity: self.severity,
             subject,
             title: self.title.to_owned(),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The journal: one folder per run with what the world cannot tell.
+//! The journal: one folder per run with what the state cannot tell.
 
 mod event;
 mod folder;

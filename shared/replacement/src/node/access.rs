@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use diagnosis::model::MemberId;
 use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::NodeError;
-use crate::world::{LockHolder, NodeView};
+use crate::node_view::{LockHolder, NodeView, RunRecord, Saved};
 
 /// Told how many bytes of how many are done; `false` ends the work, which can be done again.
 pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
@@ -13,7 +12,7 @@ pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
 /// What a replacement does on the target's node, whatever runs etcd there.
 ///
 /// Every call can be repeated: what is done already is left as it is.
-pub trait NodeAccess {
+pub trait MemberManager {
     /// What and where, such as `container "etcd" on ssh://root@10.0.0.2`.
     fn place(&self) -> String;
 
@@ -89,7 +88,7 @@ pub trait NodeAccess {
     fn commands(&self, step: NodeStep<'_>) -> Vec<String>;
 }
 
-/// Steps that happen on the node, for [`NodeAccess::commands`].
+/// Steps that happen on the node, for [`MemberManager::commands`].
 #[derive(Clone, Copy, Debug)]
 pub enum NodeStep<'a> {
     /// Save the definition.
@@ -142,49 +141,4 @@ pub struct NewStart {
     pub initial_cluster: String,
     /// Settings that must not come along, by flag name.
     pub removed: Vec<String>,
-}
-
-/// What a node's definition was before.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Saved {
-    /// Its name.
-    pub name: String,
-    /// Its id, where the runtime has one.
-    pub id: Option<String>,
-    /// The definition itself. It may hold secrets: it is written to the journal only.
-    pub definition: serde_json::Value,
-    /// A script that makes the process as it was.
-    pub rescue_before: String,
-    /// A script that makes it as it will be.
-    pub rescue_after: String,
-    /// Restart policy by name, where the runtime has one.
-    pub restart_policy: String,
-    /// Its maximum retry count.
-    pub restart_maximum: i64,
-    /// Whether it ran (or was restarting).
-    pub was_running: bool,
-}
-
-/// What lies beside the data for another person to resume.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RunRecord {
-    /// Run id.
-    pub run: String,
-    /// `user@machine`.
-    pub who: String,
-    /// When it began, RFC 3339.
-    pub since: String,
-    /// Member name.
-    pub member: String,
-    /// Cluster id.
-    pub cluster: String,
-    /// The entry to remove; `None` where it was gone or unstarted already.
-    pub old_id: Option<MemberId>,
-    /// Stamp in the names of what is set aside.
-    pub stamp: String,
-    /// The folder of the node where the old data goes, where one was named.
-    #[serde(default)]
-    pub aside_dir: Option<String>,
-    /// The old definition.
-    pub saved: Saved,
 }

@@ -6,13 +6,13 @@ use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObse
 use diagnosis::rules::{Commands, member_health};
 use futures_util::future::LocalBoxFuture;
 
-use super::{HelperSource, NodeAccess};
+use super::{HelperSource, MemberManager};
 use crate::refusals::Refusal;
-use crate::world::Target;
+use crate::state::Target;
 
 /// A kind of node: what runs etcd there, and how that is worked on.
 ///
-/// A new kind is its own folder with this and a [`NodeAccess`], and one line of
+/// A new kind is its own folder with this and a [`MemberManager`], and one line of
 /// [`KINDS`](super::KINDS).
 pub trait NodeKind: Sync {
     /// Whether the target is on a node of this kind.
@@ -22,7 +22,7 @@ pub trait NodeKind: Sync {
     fn open<'a>(
         &'a self,
         opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn NodeAccess>, ShownError>>;
+    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>>;
 
     /// Why there is no process to be seen although the kind knows where it should be; asked where
     /// no kind has one.

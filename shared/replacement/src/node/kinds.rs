@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::ShownError;
+use diagnosis::model::RefusalId;
 
 use super::docker::Docker;
 use super::static_pod::StaticPod;
-use super::{NodeAccess, NodeKind, Opening, not_ours};
+use super::{MemberManager, NodeKind, Opening, not_ours};
 use crate::options::Options;
 use crate::refusals::Refusal;
 
@@ -14,7 +15,7 @@ pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod];
 /// A node, or why there is none to work on.
 pub enum Opened {
     /// Ready to be looked at.
-    Ready(Box<dyn NodeAccess>),
+    Ready(Box<dyn MemberManager>),
     /// Nothing can be done with it.
     Refused(Refusal),
 }
@@ -38,7 +39,7 @@ pub async fn open(opening: &Opening<'_>, options: &Options) -> Result<Opened, Sh
 
 fn unreachable(opening: &Opening<'_>, options: &Options) -> Refusal {
     let (named, access) = (opening.named, &opening.observation.access);
-    let id = "node-unreachable".to_owned();
+
     let notes = access.notes.join("; ");
     let mut why = if notes.is_empty() {
         String::new()
@@ -68,18 +69,16 @@ fn unreachable(opening: &Opening<'_>, options: &Options) -> Refusal {
         "kubectl etcd-health --rbac".to_owned()
     });
     let removal = opening.removal();
-    Refusal {
-        id,
-        ..Refusal::new(
-            format!("nothing shows the etcd process of \"{named}\", which may still run{why}"),
-            format!("{WAYS}; {gone}"),
-        )
-        .with(
-            std::iter::once(options.health_command())
-                .chain(rights)
-                .chain(removal),
-        )
-    }
+    Refusal::new(
+        RefusalId::NodeUnreachable,
+        format!("nothing shows the etcd process of \"{named}\", which may still run{why}"),
+        format!("{WAYS}; {gone}"),
+    )
+    .with(
+        std::iter::once(options.health_command())
+            .chain(rights)
+            .chain(removal),
+    )
 }
 
 /// Processes that look like etcd's and belong to no entry of the list: a backup's, an exporter's.

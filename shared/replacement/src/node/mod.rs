@@ -17,7 +17,8 @@ mod settings_text;
 mod static_pod;
 mod words;
 
-pub use access::{Leftover, LeftoverKind, NewStart, NodeAccess, NodeStep, RunRecord, Saved, Watch};
+pub use crate::node_view::{RunRecord, Saved};
+pub use access::{Leftover, LeftoverKind, MemberManager, NewStart, NodeStep, Watch};
 pub use data::Places;
 pub use data::names::{LOCK_FILE, RECORD_FILE};
 pub use docker::{LABEL as CONTAINER_LABEL, remove_all as remove_helper_containers};

@@ -3,8 +3,7 @@
 //! Members that another program looks after: what the tool wrote there would be overwritten, so that
 //! program's own way to a new member is named.
 
-use cluster::access::local_distribution;
-use diagnosis::model::{EtcdPlace, ProcessKind, ProcessObservation, Via};
+use diagnosis::model::{Distribution, EtcdPlace, ProcessKind, ProcessObservation, RefusalId};
 
 use super::Opening;
 use crate::refusals::Refusal;
@@ -33,9 +32,7 @@ pub fn refusal(opening: &Opening<'_>) -> Option<Refusal> {
     let observation = opening.observation;
     let kubernetes = observation.kubernetes.as_ref();
     let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
-    let is_here = observation.access.via == Via::Local;
-    let files = is_here.then(local_distribution).flatten();
-    let keeper = keeper(opening.process, place, files)?;
+    let keeper = keeper(opening.process, place, observation.distribution())?;
     let process = opening.process.map_or_else(String::new, |process| {
         format!(", {} on {},", process.name, process.seen_on)
     });
@@ -45,13 +42,11 @@ pub fn refusal(opening: &Opening<'_>) -> Option<Refusal> {
         what(keeper, place)
     );
     if opening.is_healthy() {
-        return Some(Refusal {
-            id: "not-ours-to-change".to_owned(),
-            ..Refusal::new(
-                sentence,
-                "the member is healthy: there is nothing to replace",
-            )
-        });
+        return Some(Refusal::new(
+            RefusalId::NotOursToChange,
+            sentence,
+            "the member is healthy: there is nothing to replace",
+        ));
     }
     // A list that no majority stands behind is no ground for removing anything.
     let is_current = observation.has_current_list();
@@ -62,43 +57,28 @@ pub fn refusal(opening: &Opening<'_>) -> Option<Refusal> {
 fn keeper(
     process: Option<&ProcessObservation>,
     place: Option<&EtcdPlace>,
-    files: Option<&str>,
+    distribution: Option<Distribution>,
 ) -> Option<Keeper> {
-    let of_files = match files {
-        Some("RKE2") => Some(Keeper::Rke2),
-        Some("k3s") => Some(Keeper::K3s),
-        Some("kubespray") => Some(Keeper::Kubespray),
-        _ => None,
-    };
-    let of_place = place.and_then(|place| match place.source.as_str() {
-        "rke2" => Some(Keeper::Rke2),
-        "openshift" => Some(Keeper::OpenShift),
-        "kops" => Some(Keeper::Kops),
-        "pods" => Some(Keeper::Operator),
-        "node-role" if place.what.contains("k3s") => Some(Keeper::K3s),
+    let known = distribution.and_then(|distribution| match distribution {
+        Distribution::Rke2 => Some(Keeper::Rke2),
+        Distribution::K3s => Some(Keeper::K3s),
+        Distribution::Kubespray => Some(Keeper::Kubespray),
+        Distribution::OpenShift => Some(Keeper::OpenShift),
+        Distribution::Kops => Some(Keeper::Kops),
+        Distribution::Operator => Some(Keeper::Operator),
         _ => None,
     });
-    let known = of_files.or(of_place);
     match process {
         // kubespray makes containers, too, and other nodes' engines can be named.
         None => known.filter(|keeper| *keeper != Keeper::Kubespray),
         Some(process) if process.kind == ProcessKind::LocalProcess => {
             known.or(Some(Keeper::Service))
         }
-        Some(process) if is_a_kubelets(process) => Some(known.unwrap_or(match place {
+        Some(process) if process.is_kubelet_managed() => Some(known.unwrap_or(match place {
             Some(_) => Keeper::Other,
             None => Keeper::Kubelet,
         })),
         Some(_) => None,
-    }
-}
-
-/// A pod, or a container that a kubelet made of one.
-pub fn is_a_kubelets(process: &ProcessObservation) -> bool {
-    match process.kind {
-        ProcessKind::Pod => true,
-        ProcessKind::DockerContainer => process.name.starts_with("k8s_"),
-        ProcessKind::LocalProcess => false,
     }
 }
 
@@ -114,7 +94,6 @@ fn what(keeper: Keeper, place: Option<&EtcdPlace>) -> String {
 }
 
 fn refused(keeper: Keeper, sentence: String, is_current: bool, removal: Option<String>) -> Refusal {
-    let id = "not-ours-to-change".to_owned();
     let removal = removal.unwrap_or_else(|| "etcdctl member remove ID".to_owned());
     let (remedy, steps) = match keeper {
         keeper if !is_current && keeper != Keeper::Kubelet => (
@@ -167,9 +146,8 @@ fn refused(keeper: Keeper, sentence: String, is_current: bool, removal: Option<S
         ),
     };
     Refusal {
-        id,
         steps,
-        ..Refusal::new(sentence, remedy)
+        ..Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
     }
 }
 
@@ -220,14 +198,6 @@ mod tests {
     use super::*;
     use cluster::access::process_from_inspect;
 
-    fn place(source: &str, what: &str) -> EtcdPlace {
-        EtcdPlace {
-            source: source.to_owned(),
-            what: what.to_owned(),
-            static_pods: true,
-        }
-    }
-
     #[test]
     fn whoever_looks_after_a_member_is_known_by_the_api_or_by_files() {
         let inspect = |name: &str| process_from_inspect(&json!({ "Name": name }), "here");
@@ -237,64 +207,72 @@ mod tests {
             kind: ProcessKind::LocalProcess,
             ..inspect("/etcd")
         };
-        let k3s = place(
-            "node-role",
-            "embedded in k3s on the nodes with the etcd role",
-        );
+        let place = EtcdPlace::default();
         for (process, place, files, want) in [
             (
                 Some(&pod),
-                Some(place("rke2", "")),
-                None,
+                Some(&place),
+                Some(Distribution::Rke2),
                 Some(Keeper::Rke2),
             ),
             (
                 Some(&pod),
-                Some(place("openshift", "")),
-                None,
+                Some(&place),
+                Some(Distribution::OpenShift),
                 Some(Keeper::OpenShift),
             ),
             (
                 Some(&pod),
-                Some(place("kops", "")),
-                None,
+                Some(&place),
+                Some(Distribution::Kops),
                 Some(Keeper::Kops),
             ),
             (
                 Some(&pod),
-                Some(place("pods", "")),
-                None,
+                Some(&place),
+                Some(Distribution::Operator),
                 Some(Keeper::Operator),
             ),
             (
                 Some(&pod),
-                Some(place("talos", "")),
-                None,
+                Some(&place),
+                Some(Distribution::Talos),
                 Some(Keeper::Other),
             ),
             // Only an engine was asked: the cluster behind it is not known yet.
             (Some(&pod), None, None, Some(Keeper::Kubelet)),
-            (None, Some(k3s), None, Some(Keeper::K3s)),
+            (
+                None,
+                Some(&place),
+                Some(Distribution::K3s),
+                Some(Keeper::K3s),
+            ),
             // On the node itself.
-            (Some(&service), None, Some("RKE2"), Some(Keeper::Rke2)),
-            (Some(&service), None, Some("k3s"), Some(Keeper::K3s)),
             (
                 Some(&service),
                 None,
-                Some("kubespray"),
+                Some(Distribution::Rke2),
+                Some(Keeper::Rke2),
+            ),
+            (
+                Some(&service),
+                None,
+                Some(Distribution::K3s),
+                Some(Keeper::K3s),
+            ),
+            (
+                Some(&service),
+                None,
+                Some(Distribution::Kubespray),
                 Some(Keeper::Kubespray),
             ),
             (Some(&service), None, None, Some(Keeper::Service)),
-            (Some(&container), None, Some("kubespray"), None),
-            (None, None, Some("kubespray"), None),
-            (None, Some(place("kubeadm", "")), Some("kubeadm"), None),
+            (Some(&container), None, Some(Distribution::Kubespray), None),
+            (None, None, Some(Distribution::Kubespray), None),
+            (None, Some(&place), Some(Distribution::Kubeadm), None),
             (None, None, None, None),
         ] {
-            assert_eq!(
-                keeper(process, place.as_ref(), files),
-                want,
-                "{place:?} {files:?}"
-            );
+            assert_eq!(keeper(process, place, files), want, "{place:?} {files:?}");
         }
     }
 
@@ -309,7 +287,7 @@ mod tests {
             (Keeper::K3s, "server: https://ANOTHER:6443"),
         ] {
             let refusal = of(keeper, true);
-            assert_eq!(refusal.id, "not-ours-to-change");
+            assert_eq!(refusal.id, RefusalId::NotOursToChange);
             // Before anything is stopped or moved.
             assert!(refusal.steps[0].contains(words), "{refusal:?}");
             assert!(refusal.steps[0].contains("new, empty cluster"));

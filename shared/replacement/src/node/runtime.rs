@@ -4,7 +4,7 @@ use base::human::counted;
 use diagnosis::model::{ProcessObservation, ProcessState};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::world::RuntimeState;
+use crate::node_view::RuntimeState;
 
 /// Restarts as recent as this speak for a loop even while the process runs for a moment: a long
 /// walk over the database comes before each panic.

@@ -117,6 +117,23 @@ mod tests {
     }
 
     #[test]
+    fn v3_discovery_is_removed_from_flags_variables_and_files() {
+        use crate::node::words::forbidden;
+        let flags = diagnosis::model::EtcdConfig::from_command(
+            ["--discovery-endpoints=http://d"],
+            ["ETCD_DISCOVERY_TOKEN=t"],
+        );
+        assert_eq!(
+            forbidden(&flags),
+            ["discovery-endpoints", "discovery-token"]
+        );
+        let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
+        let removed = forbidden(&cluster::access::parse_config_file("/c", text).unwrap());
+        let edited = edit(text, &NewStart { removed, ..new() }).unwrap();
+        assert!(edited.starts_with("name: a\n"), "{edited}");
+    }
+
+    #[test]
     fn two_settings_change_and_all_else_stays_as_it_was_written() {
         let text = "# ours\nname: a   # the node\ninitial-cluster:\n  a=https://1:2380,\n  c=https://3:2380\n\
                     force-new-cluster: true\ninitial-cluster-state: 'new'\n\n\

@@ -11,9 +11,12 @@ use super::NewStart;
 
 /// Settings that must never come along to a new start: with `force-new-cluster` the member makes
 /// itself a cluster of one at its next restart; discovery would bootstrap again.
-const FORBIDDEN: [&str; 5] = [
+const FORBIDDEN: [&str; 8] = [
     "force-new-cluster",
     "discovery",
+    "discovery-config",
+    "discovery-endpoints",
+    "discovery-token",
     "discovery-fallback",
     "discovery-srv",
     "discovery-srv-name",

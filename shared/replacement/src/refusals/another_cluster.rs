@@ -4,25 +4,27 @@
 //! same nodes, and a broken member of one must not be joined to the other.
 
 use cluster::etcd::Endpoint;
-use diagnosis::model::EtcdConfig;
+use diagnosis::model::{EtcdConfig, RefusalId};
 
-use super::kind::Refusal;
+use super::Refusal;
+use crate::node_view::LockHolder;
+use crate::state::{ProcessState, ReplacementState};
 use crate::which_cluster::{Company, company};
-use crate::world::{LockHolder, ProcessState, World};
 
 /// etcd's own where none is given (server/embed/config.go).
 const DEFAULT_TOKEN: &str = "etcd-cluster";
 
-pub(super) fn check(world: &World) -> Option<Refusal> {
-    let cluster = world.observation.cluster_id?;
-    if world.process_state() == ProcessState::Absent {
+pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
+    let cluster = state.observation.cluster_id?;
+    if state.process_state() == ProcessState::Absent {
         return None;
     }
-    let why = contradiction(world)?;
+    let why = contradiction(state)?;
     Some(Refusal::new(
+        RefusalId::NotTheMember,
         format!(
             "{} is no member of cluster {cluster}, and nothing shows that it was one: {why}",
-            world.node.place
+            state.node.place
         ),
         "where it belongs to another cluster on the same nodes, name the members of that one with \
          `--endpoints`; where it was a member of this one, name one that is here in its \
@@ -32,22 +34,22 @@ pub(super) fn check(world: &World) -> Option<Refusal> {
 
 /// What speaks against it where neither the list, nor its data, nor the lock file beside that speaks for it: a
 /// run that has set the data aside began with this check.
-fn contradiction(world: &World) -> Option<String> {
-    let listed = world.observation.listed();
+fn contradiction(state: &ReplacementState) -> Option<String> {
+    let listed = state.observation.listed();
     let listed: Vec<&String> = listed.flat_map(|(entry, _)| &entry.peer_urls).collect();
-    let own = &world.target.peer_urls;
-    let identity = world.node.data.identity;
-    let run = world.earlier.as_ref().map(|earlier| &earlier.run);
+    let own = &state.target.peer_urls;
+    let identity = state.node.data.identity;
+    let run = state.earlier.as_ref().map(|earlier| &earlier.run);
     let is_of_run = |lock: &LockHolder| Some(&lock.run) == run;
-    if world.node.lock.as_ref().is_some_and(is_of_run)
+    if state.node.lock.as_ref().is_some_and(is_of_run)
         || own.is_empty()
         || listed.iter().any(|url| own.contains(url))
-        || identity.is_some_and(|identity| Some(identity.cluster) == world.observation.cluster_id)
+        || identity.is_some_and(|identity| Some(identity.cluster) == state.observation.cluster_id)
     {
         return None;
     }
-    let settings = &world.node.settings;
-    match company(settings, &world.observation) {
+    let settings = &state.node.settings;
+    match company(settings, &state.observation) {
         Company::Ours => return None,
         Company::Strangers(url) => {
             return Some(format!(
@@ -57,7 +59,7 @@ fn contradiction(world: &World) -> Option<String> {
         // A member that made a cluster of its own names itself alone: it has to be like the others.
         Company::None => {}
     }
-    let (token, theirs) = (token(settings), known_tokens(world));
+    let (token, theirs) = (token(settings), known_tokens(state));
     if let Some(other) = theirs.first().filter(|_| !theirs.contains(&token)) {
         return Some(format!(
             "its `--initial-cluster-token` is \"{token}\", the others' is \"{other}\""
@@ -75,8 +77,8 @@ fn token(settings: &EtcdConfig) -> &str {
 }
 
 /// Those of the members whose settings can be seen.
-fn known_tokens(world: &World) -> Vec<&str> {
-    let members = world.observation.listed();
+fn known_tokens(state: &ReplacementState) -> Vec<&str> {
+    let members = state.observation.listed();
     let configs = members.filter_map(|(_, seen)| Some(&seen.process.as_ref()?.config));
     let is_known = |config: &&EtcdConfig| config.get("initial-cluster").is_some();
     configs.filter(is_known).map(token).collect()

@@ -1,45 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::etcd::Endpoint;
+use diagnosis::model::RefusalId;
 use jiff::Timestamp;
 
-use super::kind::Refusal;
+use super::Refusal;
+use crate::node_view::OwnCertificate;
 use crate::options::Options;
-use crate::world::{OwnCertificate, World};
+use crate::state::ReplacementState;
 
 /// What the member shows to others, by its handshakes where it lives, and by its files, which tell it
 /// of a dead one, too.
-pub(super) fn check(world: &World, _: &Options) -> Option<Refusal> {
-    let why = shown(world).or_else(|| {
-        let certificates = &world.node.data.certificates;
-        certificates.iter().find_map(|own| fault(own, world))
+pub(super) fn check(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let why = shown(state).or_else(|| {
+        let certificates = &state.node.data.certificates;
+        certificates.iter().find_map(|own| fault(own, state))
     })?;
     Some(Refusal::new(
+        RefusalId::CertificateAddress,
         format!(
             "the certificate of \"{}\" is not good: {why}",
-            world.target.name
+            state.target.name
         ),
-        &*world.node.words.certificates,
+        &*state.node.words.certificates,
     ))
 }
 
-fn shown(world: &World) -> Option<String> {
-    let seen = world.target_seen()?;
+fn shown(state: &ReplacementState) -> Option<String> {
+    let seen = state.target_seen()?;
     let probes = [&seen.peer_tls, &seen.client_tls];
     let mut shown = probes.iter().filter_map(|probe| probe.value());
     shown.find_map(|tls| tls.verified.clone().err())
 }
 
-fn fault(own: &OwnCertificate, world: &World) -> Option<String> {
+fn fault(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {
     let urls = match own.setting.as_str() {
-        "peer-cert-file" => &world.target.peer_urls,
-        _ => &world.target.client_urls,
+        "peer-cert-file" => &state.target.peer_urls,
+        _ => &state.target.client_urls,
     };
     let https = urls.iter().filter(|url| url.starts_with("https://"));
     let hosts: Vec<String> = https
         .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
         .collect();
-    let (path, facts, now) = (&own.path, &own.facts, world.observation.taken_at);
+    let (path, facts, now) = (&own.path, &own.facts, state.observation.taken_at);
     if hosts.is_empty() {
         return None;
     }
@@ -75,9 +78,9 @@ fn day(at: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::node_view::OwnCertificate;
     use crate::refusals;
     use crate::tests::made::{incident, options};
-    use crate::world::OwnCertificate;
     use diagnosis::model::CertificateFacts;
 
     fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
@@ -97,16 +100,17 @@ mod tests {
 
     /// What is said of a dead member whose files hold this.
     fn said(setting: &str, facts: CertificateFacts) -> Option<String> {
-        let mut world = incident();
-        world.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
-        world.node.words.certificates = "make it anew".to_owned();
-        world.node.data.certificates = vec![OwnCertificate {
+        let mut state = incident();
+        state.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
+        state.node.words.certificates = "make it anew".to_owned();
+        state.node.data.certificates = vec![OwnCertificate {
             setting: setting.to_owned(),
             path: "/pki/it.crt".to_owned(),
             facts,
+            chain: Vec::new(),
         }];
-        let mut all = refusals::check(&world, &options()).into_iter();
-        let refusal = all.find(|refusal| refusal.id == "certificate-address")?;
+        let mut all = refusals::check(&state, &options()).into_iter();
+        let refusal = all.find(|refusal| refusal.id == refusals::RefusalId::CertificateAddress)?;
         assert_eq!(refusal.remedy, "make it anew");
         Some(refusal.sentence)
     }

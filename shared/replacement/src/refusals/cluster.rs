@@ -4,70 +4,30 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::ProcessKind;
+use diagnosis::model::{ProcessKind, RefusalId};
 
-use super::kind::{Refusal, RefusalKind};
+use super::{Check, Refusal};
 use crate::node::LOCK_FILE;
+use crate::node_view::RuntimeState;
 use crate::options::Options;
-use crate::world::{Peer, RuntimeState, World};
+use crate::state::{Peer, ReplacementState};
 
-pub(super) const KINDS: &[RefusalKind] = &[
-    RefusalKind {
-        id: "unstarted-member",
-        title: "another member was added and never started",
-        why: "one change at a time: an unstarted member counts against the quorum, and another add would make the initial cluster ambiguous",
-        override_flag: None,
-        check: Some(unstarted),
-    },
-    RefusalKind {
-        id: "another-learner",
-        title: "another member is a learner",
-        why: "etcd allows one learner, and a change is under way",
-        override_flag: None,
-        check: Some(learner),
-    },
-    RefusalKind {
-        id: "duplicate-names",
-        title: "two members have one name",
-        why: "`--initial-cluster` is keyed by name: etcd would count the members wrongly (etcd#13757)",
-        override_flag: None,
-        check: Some(names),
-    },
-    RefusalKind {
-        id: "duplicate-peer-urls",
-        title: "two members have one peer URL",
-        why: "an entry could not be told from the other",
-        override_flag: None,
-        check: Some(urls),
-    },
-    RefusalKind {
-        id: "lists-differ",
-        title: "the survivors' member lists differ",
-        why: "a change is under way, or a member holds an entry that the others removed (etcd#20967)",
-        override_flag: None,
-        check: Some(lists),
-    },
-    RefusalKind {
-        id: "survivor-force-new-cluster",
-        title: "a survivor runs with force-new-cluster",
-        why: "at its next restart it makes itself a cluster of one and the others leave for good",
-        override_flag: None,
-        check: Some(force_new_cluster),
-    },
-    RefusalKind {
-        id: "another-replace",
-        title: "another replacement is in progress",
-        why: "two of them would remove two members",
-        override_flag: None,
-        check: Some(another),
-    },
+pub(super) const CHECKS: &[Check] = &[
+    unstarted,
+    learner,
+    names,
+    urls,
+    lists,
+    force_new_cluster,
+    another,
 ];
 
-fn unstarted(world: &World, _: &Options) -> Option<Refusal> {
-    let others = world.others();
+fn unstarted(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let others = state.others();
     let other = others.iter().find(|peer| !peer.listed.is_started())?;
     Some(
         Refusal::new(
+            RefusalId::UnstartedMember,
             format!(
                 "a member at {} was added and never started ({})",
                 other.listed.peer_urls.join(","),
@@ -75,33 +35,34 @@ fn unstarted(world: &World, _: &Options) -> Option<Refusal> {
             ),
             "start it, or remove its entry, and then replace this one",
         )
-        .with(world.removal(other.listed.id)),
+        .with(state.removal(other.listed.id)),
     )
 }
 
-fn learner(world: &World, _: &Options) -> Option<Refusal> {
-    let others = world.others();
+fn learner(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let others = state.others();
     let other = others
         .iter()
         .find(|peer| peer.listed.is_learner && peer.listed.is_started())?;
     Some(
         Refusal::new(
+            RefusalId::AnotherLearner,
             format!(
                 "member \"{}\" ({}) is a learner",
                 other.listed.name, other.listed.id
             ),
             "promote it or remove it first",
         )
-        .with([world.etcdctl(&format!("member promote {}", other.listed.id))]),
+        .with([state.etcdctl(&format!("member promote {}", other.listed.id))]),
     )
 }
 
-fn names(world: &World, _: &Options) -> Option<Refusal> {
+fn names(state: &ReplacementState, _: &Options) -> Option<Refusal> {
     let mut seen: BTreeMap<&str, String> = BTreeMap::new();
-    let entry = world.entry().map(|entry| entry.id);
-    for (listed, _) in world.observation.listed() {
+    let entry = state.entry().map(|entry| entry.id);
+    for (listed, _) in state.observation.listed() {
         let name = if Some(listed.id) == entry {
-            world.target.name.as_str()
+            state.target.name.as_str()
         } else {
             listed.name.as_str()
         };
@@ -110,6 +71,7 @@ fn names(world: &World, _: &Options) -> Option<Refusal> {
         }
         if let Some(first) = seen.insert(name, listed.id.to_string()) {
             return Some(Refusal::new(
+                RefusalId::DuplicateNames,
                 format!(
                     "members {first} and {} are both named \"{name}\"",
                     listed.id
@@ -121,20 +83,21 @@ fn names(world: &World, _: &Options) -> Option<Refusal> {
     None
 }
 
-fn urls(world: &World, _: &Options) -> Option<Refusal> {
+fn urls(state: &ReplacementState, _: &Options) -> Option<Refusal> {
     let mut seen: BTreeMap<&str, String> = BTreeMap::new();
-    for (listed, _) in world.observation.listed() {
+    for (listed, _) in state.observation.listed() {
         for url in &listed.peer_urls {
             if let Some(first) = seen.insert(url, listed.id.to_string()) {
                 return Some(
                     Refusal::new(
+                        RefusalId::DuplicatePeerUrls,
                         format!(
                             "members {first} and {} both have the peer URL {url}",
                             listed.id
                         ),
                         "correct one of them",
                     )
-                    .with([world.etcdctl(&format!("member update {} --peer-urls=URL", listed.id))]),
+                    .with([state.etcdctl(&format!("member update {} --peer-urls=URL", listed.id))]),
                 );
             }
         }
@@ -142,8 +105,8 @@ fn urls(world: &World, _: &Options) -> Option<Refusal> {
     None
 }
 
-fn lists(world: &World, _: &Options) -> Option<Refusal> {
-    let survivors = world.survivors();
+fn lists(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let survivors = state.survivors();
     let mut first: Option<(String, Vec<String>)> = None;
     for peer in &survivors {
         let Some(list) = peer.seen.member_list.value() else {
@@ -158,10 +121,11 @@ fn lists(world: &World, _: &Options) -> Option<Refusal> {
             None => first = Some((peer.listed.label(), shape)),
             Some((label, other)) if *other != shape => {
                 let ask = |peer: &Peer<'_>| {
-                    let commands = world.commands();
+                    let commands = state.commands();
                     commands.etcdctl(Some(peer.listed.id), "member list")
                 };
                 let refusal = Refusal::new(
+                    RefusalId::ListsDiffer,
                     format!(
                         "the member lists of \"{label}\" and \"{}\" differ",
                         peer.listed.label()
@@ -176,8 +140,8 @@ fn lists(world: &World, _: &Options) -> Option<Refusal> {
     None
 }
 
-fn force_new_cluster(world: &World, _: &Options) -> Option<Refusal> {
-    let others = world.others();
+fn force_new_cluster(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let others = state.others();
     let bad = others.iter().find(|peer| {
         peer.seen
             .process
@@ -192,6 +156,7 @@ fn force_new_cluster(world: &World, _: &Options) -> Option<Refusal> {
         _ => "take it out of its manifest, unit or config file".to_owned(),
     };
     Some(Refusal::new(
+        RefusalId::SurvivorForceNewCluster,
         format!(
             "member \"{}\" runs with `--force-new-cluster`",
             bad.listed.label()
@@ -200,21 +165,21 @@ fn force_new_cluster(world: &World, _: &Options) -> Option<Refusal> {
     ))
 }
 
-fn another(world: &World, options: &Options) -> Option<Refusal> {
-    let ours = world.earlier.as_ref().map(|earlier| earlier.run.as_str());
-    let holder = [world.foreign_lock.as_ref(), world.node.lock.as_ref()]
+fn another(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let ours = state.earlier.as_ref().map(|earlier| earlier.run.as_str());
+    let holder = [state.foreign_lock.as_ref(), state.node.lock.as_ref()]
         .into_iter()
         .flatten()
         .find(|holder| Some(holder.run.as_str()) != ours)?;
     let mut remedy = "let it finish, or resume it where it was begun".to_owned();
     // Whoever takes it over needs the record, which is written before anything is stopped.
-    let member = world.node.data.paths_on_node.first();
+    let member = state.node.data.paths_on_node.first();
     let is_untouched = !matches!(
-        world.node.runtime,
+        state.node.runtime,
         RuntimeState::Stopped | RuntimeState::Absent
     );
-    if world.foreign_lock.is_none()
-        && world.node.record.is_none()
+    if state.foreign_lock.is_none()
+        && state.node.record.is_none()
         && is_untouched
         && let Some((folder, _)) = member.and_then(|path| path.rsplit_once('/'))
     {
@@ -225,6 +190,7 @@ fn another(world: &World, options: &Options) -> Option<Refusal> {
     }
     Some(
         Refusal::new(
+            RefusalId::AnotherReplace,
             format!(
                 "a replacement begun by {} at {} is in progress (run {})",
                 holder.who, holder.since, holder.run

@@ -3,69 +3,33 @@
 //! Quorum lost, or that would be lost.
 
 use base::human::counted;
-use diagnosis::model::ListSource;
+use diagnosis::model::{ListSource, RefusalId};
 use diagnosis::rules::{
     Voter, followed_leader, quorum_size, would_add_be_accepted, would_remove_be_accepted,
 };
 
-use super::kind::{Refusal, RefusalKind};
+use super::{Check, Refusal};
 use crate::options::Options;
-use crate::world::{Peer, World, learners_are_safe};
+use crate::state::{Peer, ReplacementState, learners_are_safe};
 
-pub(super) const KINDS: &[RefusalKind] = &[
-    RefusalKind {
-        id: "quorum-lost",
-        title: "the cluster has no quorum now",
-        why: "without quorum no member can be removed or added; a forced new cluster is another procedure with other risks",
-        override_flag: None,
-        check: Some(quorum_lost),
-    },
-    RefusalKind {
-        id: "list-not-current",
-        title: "the member list could not be read through a quorum",
-        why: "a member that is cut off answers an old list from its own memory",
-        override_flag: None,
-        check: Some(list_not_current),
-    },
-    RefusalKind {
-        id: "single-member",
-        title: "the cluster has one member",
-        why: "removing it would remove the data",
-        override_flag: None,
-        check: Some(single_member),
-    },
-    RefusalKind {
-        id: "quorum-would-be-lost",
-        title: "the healthy voters left would be no quorum",
-        why: "removing the target must leave a quorum of healthy voters; an unknown member does not count as healthy",
-        override_flag: None,
-        check: Some(would_be_lost),
-    },
-    RefusalKind {
-        id: "voter-beside-one",
-        title: "a second voter would be added beside a single one",
-        why: "two voters need both: from the add until the new one has started nothing can be written or changed, and for good where it does not start; a learner has no vote until it is in sync. Before 3.5.26 the promotion of a learner may not be stored on every member, which 3.6 does not accept at an upgrade: the override takes one all the same",
-        override_flag: Some("--even-if-unsafe-learner"),
-        check: Some(voter_beside_one),
-    },
-    RefusalKind {
-        id: "change-would-be-refused",
-        title: "etcd itself would refuse the removal or the add",
-        why: "stopping halfway between removal and add leaves the cluster without room for another failure",
-        override_flag: None,
-        check: Some(change_refused),
-    },
+pub(super) const CHECKS: &[Check] = &[
+    quorum_lost,
+    list_not_current,
+    single_member,
+    would_be_lost,
+    voter_beside_one,
+    change_refused,
 ];
 
-fn quorum_lost(world: &World, options: &Options) -> Option<Refusal> {
-    let peers = world.peers();
+fn quorum_lost(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let peers = state.peers();
     let proven = peers
         .iter()
         .any(|peer| !peer.listed.is_learner && peer.health.is_healthy());
     if proven {
         return None;
     }
-    let (voters, quorum) = world.voters_and_quorum();
+    let (voters, quorum) = state.voters_and_quorum();
     let sentence = match voters {
         0 => "no member list could be read: it is not known whether the cluster has a quorum"
             .to_owned(),
@@ -74,9 +38,9 @@ fn quorum_lost(world: &World, options: &Options) -> Option<Refusal> {
             "quorum is lost: none of {voters} voters answers a linearizable read, {quorum} are needed"
         ),
     };
-    if followed_leader(&world.observation).is_some() {
+    if followed_leader(&state.observation).is_some() {
         return Some(
-            Refusal::new(
+            Refusal::new(RefusalId::QuorumLost,
                 format!(
                     "none of {voters} voters confirms a read in time, though a majority follows one leader: the cluster is too slow to be changed now"
                 ),
@@ -92,7 +56,7 @@ fn quorum_lost(world: &World, options: &Options) -> Option<Refusal> {
     ranked.sort_by_key(|peer| {
         std::cmp::Reverse(peer.seen.status.value().map(|status| status.raft_index))
     });
-    let down = world.to_bring_back();
+    let down = state.to_bring_back();
     let down = down
         .iter()
         .map(|peer| format!("\"{}\"", peer.listed.label()));
@@ -103,14 +67,14 @@ fn quorum_lost(world: &World, options: &Options) -> Option<Refusal> {
     };
     let mut remedy =
         format!("bring {back} back first: quorum returns by itself when enough of them run");
-    if let Some(entry) = world.entry()
-        && world.entry_is_ours()
+    if let Some(entry) = state.entry()
+        && state.entry_is_ours()
         && !entry.is_started()
         && !entry.is_learner
     {
         remedy = format!(
             "the member that this replacement added ({}) has a vote and was never started: with it the quorum may be back. On its node take the old {} out of the way, and run `rescue-after.sh` of the run's journal there. Else {remedy}",
-            entry.id, world.node.words.process
+            entry.id, state.node.words.process
         );
     }
     let mut steps = Vec::new();
@@ -124,21 +88,21 @@ fn quorum_lost(world: &World, options: &Options) -> Option<Refusal> {
             best.listed.label(),
             status.raft_index
         ));
-        steps = start_over(world, best);
+        steps = start_over(state, best);
     }
     Some(Refusal {
         steps,
-        ..Refusal::new(sentence, remedy).with([options.health_command()])
+        ..Refusal::new(RefusalId::QuorumLost, sentence, remedy).with([options.health_command()])
     })
 }
 
 /// A member that has `--force-new-cluster` makes itself a cluster of one at every start, and whoever
 /// was added in between is out for good (etcd's op-guide/recovery.md; seen with 3.4 and 3.5): the flag
 /// has to be gone before anything is added.
-fn start_over(world: &World, best: &Peer<'_>) -> Vec<String> {
+fn start_over(state: &ReplacementState, best: &Peer<'_>) -> Vec<String> {
     let label = best.listed.label();
     let file = format!("etcd-{}.db", best.listed.id);
-    let save = world
+    let save = state
         .commands()
         .snapshot(Some(best.listed.id), file.as_ref());
     vec![
@@ -155,11 +119,11 @@ fn start_over(world: &World, best: &Peer<'_>) -> Vec<String> {
     ]
 }
 
-fn list_not_current(world: &World, options: &Options) -> Option<Refusal> {
-    match &world.observation.list_source {
+fn list_not_current(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    match &state.observation.list_source {
         ListSource::Linearizable { .. } => None,
         _ => Some(
-            Refusal::new(
+            Refusal::new(RefusalId::ListNotCurrent,
                 "the member list is not known to be current: no member answered it after a linearizable read",
                 "see which members answer, and make sure that this machine reaches them",
             )
@@ -168,22 +132,22 @@ fn list_not_current(world: &World, options: &Options) -> Option<Refusal> {
     }
 }
 
-fn single_member(world: &World, _: &Options) -> Option<Refusal> {
-    let others = world
+fn single_member(state: &ReplacementState, _: &Options) -> Option<Refusal> {
+    let others = state
         .others()
         .iter()
         .filter(|peer| !peer.listed.is_learner)
         .count();
-    (others == 0 && !world.peers().is_empty()).then(|| {
-        Refusal::new(
+    (others == 0 && !state.peers().is_empty()).then(|| {
+        Refusal::new(RefusalId::SingleMember,
             "the target is the only voter: removing it would remove the cluster",
             "restore from a snapshot instead (`etcdutl snapshot restore`), or repair the member in place",
         )
     })
 }
 
-fn would_be_lost(world: &World, options: &Options) -> Option<Refusal> {
-    let others = world.others();
+fn would_be_lost(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let others = state.others();
     let voters: Vec<_> = others.iter().filter(|p| !p.listed.is_learner).collect();
     if voters.is_empty() {
         return None;
@@ -191,10 +155,10 @@ fn would_be_lost(world: &World, options: &Options) -> Option<Refusal> {
     let healthy = voters.iter().filter(|p| p.health.is_healthy()).count();
     let needed = quorum_size(voters.len());
     if healthy >= needed {
-        return stands_still(world, voters.len(), healthy);
+        return stands_still(state, voters.len(), healthy);
     }
     Some(
-        Refusal::new(
+        Refusal::new(RefusalId::QuorumWouldBeLost,
             format!(
                 "without the target the cluster has {}, {needed} must be healthy and {healthy} are: {}",
                 counted(voters.len() as u64, "voter"),
@@ -207,27 +171,27 @@ fn would_be_lost(world: &World, options: &Options) -> Option<Refusal> {
 }
 
 /// The target is stopped while it is still listed: until its removal the others have to be a quorum of all.
-fn stands_still(world: &World, others: usize, healthy: usize) -> Option<Refusal> {
-    let entry = world.entry().filter(|entry| !entry.is_learner)?;
+fn stands_still(state: &ReplacementState, others: usize, healthy: usize) -> Option<Refusal> {
+    let entry = state.entry().filter(|entry| !entry.is_learner)?;
     let needed = quorum_size(others + 1);
-    let goes = world.id_to_remove() == Some(entry.id);
+    let goes = state.id_to_remove() == Some(entry.id);
     (goes && healthy < needed).then(|| {
-        Refusal::new(
+        Refusal::new(RefusalId::QuorumWouldBeLost,
             format!(
                 "the cluster has {} voters and stands still while \"{}\" is stopped: {needed} of them are needed, and {healthy} would be left",
                 others + 1,
-                world.target.name
+                state.target.name
             ),
             "add another member first, and see it healthy",
         )
     })
 }
 
-fn voter_beside_one(world: &World, options: &Options) -> Option<Refusal> {
-    let adds = world.id_to_remove().is_some() || world.entry().is_none();
-    let version = world.cluster_version()?;
+fn voter_beside_one(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let adds = state.id_to_remove().is_some() || state.entry().is_none();
+    let version = state.cluster_version()?;
     let is_safe = learners_are_safe(version);
-    if !adds || !world.has_one_other_voter() || (is_safe && !options.no_learner) {
+    if !adds || !state.has_one_other_voter() || (is_safe && !options.no_learner) {
         return None;
     }
     let remedy = if is_safe {
@@ -236,6 +200,7 @@ fn voter_beside_one(world: &World, options: &Options) -> Option<Refusal> {
         "upgrade the member that is left to 3.5.26 or later first, where learners are safe"
     };
     Some(Refusal::new(
+        RefusalId::VoterBesideOne,
         format!(
             "one voter (etcd {version}) is left beside the target, and a second one would halt the cluster until it has started"
         ),
@@ -264,10 +229,10 @@ pub(super) fn unhealthy(peers: &[&Peer<'_>]) -> String {
     words.join(", ")
 }
 
-fn change_refused(world: &World, options: &Options) -> Option<Refusal> {
-    let version = world.cluster_version()?;
-    let entry = world.entry();
-    let voters: Vec<Voter> = world
+fn change_refused(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let version = state.cluster_version()?;
+    let entry = state.entry();
+    let voters: Vec<Voter> = state
         .peers()
         .iter()
         .filter(|peer| !peer.listed.is_learner)
@@ -277,11 +242,12 @@ fn change_refused(world: &World, options: &Options) -> Option<Refusal> {
             connected: peer.health.is_healthy(),
         })
         .collect();
-    let removed = world.id_to_remove();
+    let removed = state.id_to_remove();
     if let Some(id) = removed.filter(|_| entry.is_some_and(|entry| !entry.is_learner))
         && let Err(refusal) = would_remove_be_accepted(&voters, id)
     {
         return Some(Refusal::new(
+            RefusalId::ChangeWouldBeRefused,
             format!("the removal of the target would not be accepted: {refusal}"),
             "bring the other member back first",
         ));
@@ -294,8 +260,8 @@ fn change_refused(world: &World, options: &Options) -> Option<Refusal> {
         .into_iter()
         .filter(|voter| Some(voter.id) != removed)
         .collect();
-    let refusal = would_add_be_accepted(version, &left, world.adds_learner(options)).err()?;
-    let others = world.others();
+    let refusal = would_add_be_accepted(version, &left, state.adds_learner(options)).err()?;
+    let others = state.others();
     let others = others.iter().filter(|peer| !peer.listed.is_learner);
     let missing: Vec<&Peer<'_>> = others.filter(|peer| !peer.health.is_healthy()).collect();
     let names = missing
@@ -305,13 +271,13 @@ fn change_refused(world: &World, options: &Options) -> Option<Refusal> {
     // One that merely cannot be reached from here may live.
     let dead = missing.iter().filter(|peer| !peer.health.is_unknown());
     Some(
-        Refusal::new(
+        Refusal::new(RefusalId::ChangeWouldBeRefused,
             format!(
                 "after the removal the add would not be accepted by etcd {version}: {refusal}; besides the target not healthy: {}",
                 names.join(", ")
             ),
             "bring the other member back, or remove it first where it is gone for good (this version wants every listed voter connected before an add)",
         )
-        .with(dead.filter_map(|peer| world.removal(peer.listed.id))),
+        .with(dead.filter_map(|peer| state.removal(peer.listed.id))),
     )
 }

@@ -5,11 +5,11 @@ use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::journal::Event;
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::patience::Patience;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// How many seconds and times an add is tried again: after a removal the survivors need some seconds
 /// until every connection counts as lasting (etcd's HealthInterval is 5 s).
@@ -23,34 +23,34 @@ impl Step for Add {
         StepId::Add
     }
 
-    fn is_done(&self, world: &World, _: &Facts, _: &Options) -> bool {
-        world.entry().is_some() && world.id_to_remove().is_none()
+    fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
+        state.entry().is_some() && state.id_to_remove().is_none()
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         _: &Facts,
         options: &Options,
-        _: &dyn NodeAccess,
+        _: &dyn MemberManager,
     ) -> StepText {
-        let learner = world.adds_learner(options);
+        let learner = state.adds_learner(options);
         StepText {
             effect: format!(
                 "adds \"{}\" at {} as a {}, under a new id",
-                world.target.name,
-                world.target.peer_urls.join(","),
+                state.target.name,
+                state.target.peer_urls.join(","),
                 if learner {
                     "learner, which counts for no quorum until it is in sync"
                 } else {
                     "voter"
                 }
             ),
-            commands: vec![world.etcdctl(&format!(
+            commands: vec![state.etcdctl(&format!(
                 "member add {} {}--peer-urls={}",
-                quote(&world.target.name),
+                quote(&state.target.name),
                 if learner { "--learner " } else { "" },
-                quote(&world.target.peer_urls.join(","))
+                quote(&state.target.peer_urls.join(","))
             ))],
         }
     }
@@ -60,8 +60,8 @@ impl Step for Add {
         context: &'a mut Context<'_>,
     ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
         Box::pin(async move {
-            let learner = context.world.adds_learner(context.options);
-            let urls = context.world.target.peer_urls.clone();
+            let learner = context.state.adds_learner(context.options);
+            let urls = context.state.target.peer_urls.clone();
             let mut last = None;
             let mut patience = Patience::of(SECONDS);
             while patience.lasts() {

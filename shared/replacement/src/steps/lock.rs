@@ -4,10 +4,10 @@ use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::etcd_lock;
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// Step 2.
 pub struct Lock;
@@ -17,17 +17,23 @@ impl Step for Lock {
         StepId::Lock
     }
 
-    fn is_done(&self, _: &World, facts: &Facts, _: &Options) -> bool {
+    fn is_done(&self, _: &ReplacementState, facts: &Facts, _: &Options) -> bool {
         facts.locked
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, _: &dyn NodeAccess) -> StepText {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        _: &dyn MemberManager,
+    ) -> StepText {
         StepText {
             effect: format!(
                 "writes the leased key \"{}\" into etcd and a lock file beside the data in \
                  \"{}\", so that no other replacement can begin; both go again at the end",
                 etcd_lock::KEY,
-                world.node.data.data_dir
+                state.node.data.data_dir
             ),
             commands: Vec::new(),
         }

@@ -3,10 +3,10 @@
 use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// Step 3.
 pub struct MoveLeader;
@@ -16,26 +16,32 @@ impl Step for MoveLeader {
         StepId::MoveLeader
     }
 
-    fn is_done(&self, world: &World, _: &Facts, _: &Options) -> bool {
-        match (world.id_to_remove(), world.leader()) {
+    fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
+        match (state.id_to_remove(), state.leader()) {
             (Some(target), Some(leader)) => target != leader,
             _ => true,
         }
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, _: &dyn NodeAccess) -> StepText {
-        let Some(heir) = world.most_advanced() else {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        _: &dyn MemberManager,
+    ) -> StepText {
+        let Some(heir) = state.most_advanced() else {
             return StepText::default();
         };
         // Only the leader itself can hand over.
-        let leader = world.leader();
+        let leader = state.leader();
         let move_it = format!("move-leader {}", heir.listed.id);
         StepText {
             effect: format!(
                 "makes \"{}\" the leader, because the target leads now",
                 heir.listed.label()
             ),
-            commands: vec![world.commands().etcdctl(leader, &move_it)],
+            commands: vec![state.commands().etcdctl(leader, &move_it)],
         }
     }
 
@@ -44,8 +50,8 @@ impl Step for MoveLeader {
         context: &'a mut Context<'_>,
     ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
         Box::pin(async move {
-            let heir = context.world.most_advanced().map(|peer| peer.listed.id);
-            let seen = context.world.target_seen();
+            let heir = context.state.most_advanced().map(|peer| peer.listed.id);
+            let seen = context.state.target_seen();
             let endpoint = seen.and_then(|seen| seen.endpoint.clone());
             let (Some(heir), Some(endpoint)) = (heir, endpoint) else {
                 return Ok(());

@@ -4,10 +4,10 @@ use futures_util::future::LocalBoxFuture;
 use jiff::{SignedDuration, Timestamp};
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// A look older than this is not believed: between the plan and a person's answer anything may have
 /// happened.
@@ -21,22 +21,22 @@ impl Step for Observe {
         StepId::Observe
     }
 
-    fn is_done(&self, _: &World, _: &Facts, _: &Options) -> bool {
+    fn is_done(&self, _: &ReplacementState, _: &Facts, _: &Options) -> bool {
         false
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         _: &Facts,
         options: &Options,
-        _: &dyn NodeAccess,
+        _: &dyn MemberManager,
     ) -> StepText {
         StepText {
             effect: format!(
                 "looks at every member and at {}, and checks every refusal; changes nothing{}",
-                world.node.place,
-                not_checked(world)
+                state.node.place,
+                not_checked(state)
             ),
             commands: vec![options.health_command()],
         }
@@ -47,7 +47,7 @@ impl Step for Observe {
         context: &'a mut Context<'_>,
     ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
         Box::pin(async move {
-            let taken_at = context.world.observation.taken_at;
+            let taken_at = context.state.observation.taken_at;
             let age = Timestamp::now().duration_since(taken_at);
             if age.is_negative() || age > FRESH {
                 context.check_afresh().await?;
@@ -60,8 +60,8 @@ impl Step for Observe {
 }
 
 /// A member whose settings cannot be seen may run with `--force-new-cluster`.
-fn not_checked(world: &World) -> String {
-    let hidden = world.with_hidden_settings();
+fn not_checked(state: &ReplacementState) -> String {
+    let hidden = state.with_hidden_settings();
     if hidden.is_empty() {
         return String::new();
     }

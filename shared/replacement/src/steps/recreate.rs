@@ -3,10 +3,11 @@
 use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
-use crate::node::{NewStart, NodeAccess, NodeStep};
+use crate::node::{MemberManager, NewStart, NodeStep};
+use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::{RuntimeState, World};
+use crate::state::ReplacementState;
 
 /// Step 10.
 pub struct Recreate;
@@ -16,33 +17,33 @@ impl Step for Recreate {
         StepId::Recreate
     }
 
-    fn is_done(&self, world: &World, facts: &Facts, _: &Options) -> bool {
+    fn is_done(&self, state: &ReplacementState, facts: &Facts, _: &Options) -> bool {
         let runs = matches!(
-            world.node.runtime,
+            state.node.runtime,
             RuntimeState::Running | RuntimeState::CrashLooping
         );
         // A first look has nothing saved yet: then the process must simply run as it should.
         let policy = facts.restart_policy.as_ref();
-        let policy_is_back = policy.is_none_or(|policy| *policy == world.node.restart_policy);
-        world.starts_as_it_should() && runs && policy_is_back
+        let policy_is_back = policy.is_none_or(|policy| *policy == state.node.restart_policy);
+        state.starts_as_it_should() && runs && policy_is_back
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         facts: &Facts,
         _: &Options,
-        node: &dyn NodeAccess,
+        node: &dyn MemberManager,
     ) -> StepText {
         let new = NewStart {
-            initial_cluster: world.initial_cluster(),
-            removed: world.node.forbidden.clone(),
+            initial_cluster: state.initial_cluster(),
+            removed: state.node.forbidden.clone(),
         };
-        if world.definition_is_new() {
+        if state.definition_is_new() {
             return StepText {
                 effect: format!(
                     "starts {} again: its settings are right already",
-                    world.node.place
+                    state.node.place
                 ),
                 commands: Vec::new(),
             };
@@ -56,12 +57,12 @@ impl Step for Recreate {
                 removed.join(", ")
             )
         };
-        if let Some(file) = &world.node.settings.config_file {
+        if let Some(file) = &state.node.settings.config_file {
             return StepText {
                 effect: format!(
                     "writes initial-cluster-state: existing and initial-cluster: {} into \"{file}\", \
                      all else the same{removed}, and starts {} again; the old file is kept beside it",
-                    new.initial_cluster, world.node.place
+                    new.initial_cluster, state.node.place
                 ),
                 commands: node.commands(NodeStep::Recreate {
                     new: &new,
@@ -73,7 +74,7 @@ impl Step for Recreate {
             effect: format!(
                 "makes {} again with --initial-cluster-state=existing and --initial-cluster={}, \
                  all else the same{removed}, and starts it; the old one is kept under another name",
-                world.node.place, new.initial_cluster
+                state.node.place, new.initial_cluster
             ),
             commands: node.commands(NodeStep::Recreate {
                 new: &new,

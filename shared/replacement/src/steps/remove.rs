@@ -6,10 +6,11 @@ use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use super::stop::Stop;
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
+use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::{RuntimeState, World};
+use crate::state::ReplacementState;
 
 const NOT_DOWN: &str = "look for what does (a service, a script, Compose or Swarm, a person), end that first, \
                         and then go on";
@@ -22,25 +23,31 @@ impl Step for Remove {
         StepId::Remove
     }
 
-    fn is_done(&self, world: &World, _: &Facts, _: &Options) -> bool {
-        world.id_to_remove().is_none()
+    fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
+        state.id_to_remove().is_none()
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, _: &dyn NodeAccess) -> StepText {
-        let Some(id) = world.id_to_remove() else {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        _: &dyn MemberManager,
+    ) -> StepText {
+        let Some(id) = state.id_to_remove() else {
             return StepText::default();
         };
-        let others = world.others();
+        let others = state.others();
         let left = others.iter().filter(|p| !p.listed.is_learner).count();
-        let spare = world.survivors().len().saturating_sub(quorum_size(left));
+        let spare = state.survivors().len().saturating_sub(quorum_size(left));
         StepText {
             effect: format!(
                 "checks every refusal once more, then removes member {id} (\"{}\") for good; \
                  until the new member is promoted, {left} voters remain, and {spare} of them may \
                  fail; from here on the way is forward only",
-                world.target.name
+                state.target.name
             ),
-            commands: vec![world.etcdctl(&format!("member remove {id}"))],
+            commands: vec![state.etcdctl(&format!("member remove {id}"))],
         }
     }
 
@@ -51,22 +58,22 @@ impl Step for Remove {
         Box::pin(async move {
             context.check_afresh().await?;
             // Somebody may have started it again, or the engine may have ended what holds its data.
-            if !Stop.is_done(&context.world, &context.facts, context.options) {
+            if !Stop.is_done(&context.state, &context.facts, context.options) {
                 context.still_ours().await?;
                 context.node.stop().await?;
                 context.look_at_effect().await?;
                 // Where there is no database there is no lock on it, either.
-                let node = &context.world.node;
+                let node = &context.state.node;
                 let is_down = matches!(node.runtime, RuntimeState::Stopped | RuntimeState::Absent);
                 if !is_down || node.restarts_by_itself {
-                    let place = &context.world.node.place;
+                    let place = &context.state.node.place;
                     let error = ShownError::failed(format!(
                         "{place} was stopped twice and does not stay down: something starts it again"
                     ));
                     return Err(error.hinted(NOT_DOWN).into());
                 }
             }
-            match context.world.id_to_remove() {
+            match context.state.id_to_remove() {
                 Some(id) => context.remove_member(id).await,
                 None => Ok(()),
             }

@@ -4,10 +4,10 @@ use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::journal::{Event, Outcome, Run, definition_in, load_all};
-use crate::node::{NodeAccess, NodeStep, RunRecord, Saved};
+use crate::node::{MemberManager, NodeStep, RunRecord, Saved};
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// Step 5.
 pub struct Save;
@@ -17,17 +17,23 @@ impl Step for Save {
         StepId::Save
     }
 
-    fn is_done(&self, _: &World, facts: &Facts, _: &Options) -> bool {
+    fn is_done(&self, _: &ReplacementState, facts: &Facts, _: &Options) -> bool {
         facts.saved
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, node: &dyn NodeAccess) -> StepText {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        node: &dyn MemberManager,
+    ) -> StepText {
         StepText {
             effect: format!(
                 "keeps the definition of {} and scripts that make it by hand, as it is and as it \
                  will be, in the journal on this machine, and a record beside the data on the \
                  node, both readable by their owner only",
-                world.node.place
+                state.node.place
             ),
             commands: node.commands(NodeStep::Save),
         }
@@ -41,11 +47,11 @@ impl Step for Save {
             let new = context.new_start();
             context.still_ours().await?;
             let mut saved = context.node.definition(&new).await?;
-            let cluster = context.world.observation.cluster_id;
+            let cluster = context.state.observation.cluster_id;
             let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
-            if !saved.was_running && !context.world.node.restarts_by_itself {
+            if !saved.was_running && !context.state.node.restarts_by_itself {
                 let runs = load_all(&context.options.runs()?)?;
-                let name = &context.world.target.name;
+                let name = &context.state.target.name;
                 let of_it = |run: &&Run| run.member == *name && run.cluster == cluster;
                 if let Some(before) = withdrawn(runs.iter().filter(of_it)) {
                     saved.restart_policy = before.restart_policy;
@@ -70,12 +76,12 @@ impl Step for Save {
 /// What lies beside the data for another person to resume.
 pub(super) fn record(context: &Context<'_>, saved: &Saved) -> RunRecord {
     let holder = context.holder();
-    let cluster = context.world.observation.cluster_id;
+    let cluster = context.state.observation.cluster_id;
     RunRecord {
         run: holder.run,
         who: holder.who,
         since: holder.since,
-        member: context.world.target.name.clone(),
+        member: context.state.target.name.clone(),
         cluster: cluster.map(|id| id.to_string()).unwrap_or_default(),
         old_id: context.old_id,
         stamp: context.facts.stamp.clone(),

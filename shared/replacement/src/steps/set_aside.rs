@@ -5,10 +5,10 @@ use futures_util::future::LocalBoxFuture;
 use super::save;
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::journal::Event;
-use crate::node::{NodeAccess, NodeStep};
+use crate::node::{MemberManager, NodeStep};
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// Step 8.
 pub struct SetAside;
@@ -18,21 +18,21 @@ impl Step for SetAside {
         StepId::SetAside
     }
 
-    fn is_done(&self, world: &World, facts: &Facts, _: &Options) -> bool {
-        let data = &world.node.data;
+    fn is_done(&self, state: &ReplacementState, facts: &Facts, _: &Options) -> bool {
+        let data = &state.node.data;
         data.in_container_layer
             || (!data.member_present && !data.wal_present && !data.waits_to_leave(&facts.stamp))
-            || world.old_data_has_left()
+            || state.old_data_has_left()
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         facts: &Facts,
         _: &Options,
-        node: &dyn NodeAccess,
+        node: &dyn MemberManager,
     ) -> StepText {
-        let data = &world.node.data;
+        let data = &state.node.data;
         let paths = data.paths_on_node.join(" and ");
         let effect = match &data.aside {
             None => format!(
@@ -53,7 +53,7 @@ impl Step for SetAside {
         StepText {
             effect,
             commands: node.commands(NodeStep::SetAside {
-                view: &world.node,
+                view: &state.node,
                 stamp: &facts.stamp,
             }),
         }

@@ -8,15 +8,16 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cli::system::{free_bytes, make_private_folder, private_file};
 use db_report::{CheckOptions, DbReport, SnapshotVerifier, Verdict, check_file};
+use diagnosis::model::RefusalId;
 use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::journal::Event;
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::refusals::Refusal;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// How long a survivor may take from one part of the stream to the next.
 const PART_DEADLINE: Duration = Duration::from_secs(60);
@@ -29,21 +30,21 @@ impl Step for Snapshot {
         StepId::Snapshot
     }
 
-    fn is_done(&self, _: &World, facts: &Facts, _: &Options) -> bool {
+    fn is_done(&self, _: &ReplacementState, facts: &Facts, _: &Options) -> bool {
         facts.snapshot.is_some()
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         facts: &Facts,
         options: &Options,
-        _: &dyn NodeAccess,
+        _: &dyn MemberManager,
     ) -> StepText {
-        let Some(from) = world.most_advanced() else {
+        let Some(from) = state.most_advanced() else {
             return StepText::default();
         };
-        let file = options.snapshot_dir.join(file_name(world, facts));
+        let file = options.snapshot_dir.join(file_name(state, facts));
         let bytes = from.seen.status.value().map_or(0, |s| s.db_size_bytes);
         StepText {
             effect: format!(
@@ -54,7 +55,7 @@ impl Step for Snapshot {
                 file.display(),
                 bytes / 1_000_000
             ),
-            commands: world.commands().snapshot(Some(from.listed.id), &file),
+            commands: state.commands().snapshot(Some(from.listed.id), &file),
         }
     }
 
@@ -66,14 +67,14 @@ impl Step for Snapshot {
     }
 }
 
-fn file_name(world: &World, facts: &Facts) -> String {
-    let cluster = world.observation.cluster_id;
+fn file_name(state: &ReplacementState, facts: &Facts) -> String {
+    let cluster = state.observation.cluster_id;
     let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
     format!("etcd-{cluster}-{}.db", facts.snapshot_stamp)
 }
 
 async fn take(context: &mut Context<'_>) -> Result<(), StepFailure> {
-    let from = context.world.most_advanced();
+    let from = context.state.most_advanced();
     let from = from.and_then(|peer| {
         let bytes = peer.seen.status.value().map_or(0, |s| s.db_size_bytes);
         let bytes = u64::try_from(bytes).unwrap_or(0);
@@ -86,7 +87,7 @@ async fn take(context: &mut Context<'_>) -> Result<(), StepFailure> {
     };
     let folder = context.options.snapshot_dir.clone();
     make_private_folder(&folder).map_err(|error| unwritable(&folder, error))?;
-    let path = folder.join(file_name(&context.world, &context.facts));
+    let path = folder.join(file_name(&context.state, &context.facts));
     // By the run and not by the snapshot: what a killed life of it left makes room.
     let part = folder.join(format!("etcd-{}.db.part", context.run));
     let _ = fs::remove_file(&part);
@@ -182,7 +183,7 @@ fn refuse_without_room(folder: &Path, needed: u64) -> Result<(), StepFailure> {
         return Ok(());
     }
     Err(refused(
-        "snapshot-no-room",
+        RefusalId::SnapshotNoRoom,
         format!(
             "{} MB are free in \"{}\", the snapshot takes about {} MB",
             free / 1_000_000,
@@ -218,7 +219,7 @@ fn earlier(folder: &Path) -> String {
 
 fn unwritable(path: &Path, error: std::io::Error) -> StepFailure {
     refused(
-        "snapshot-failed",
+        RefusalId::SnapshotFailed,
         format!("cannot write \"{}\": {error}", path.display()),
         "name a folder that can be written with `--snapshot-dir FOLDER`".to_owned(),
     )
@@ -226,7 +227,7 @@ fn unwritable(path: &Path, error: std::io::Error) -> StepFailure {
 
 fn failed(from: &str, error: &ShownError) -> StepFailure {
     refused(
-        "snapshot-failed",
+        RefusalId::SnapshotFailed,
         format!("the snapshot of \"{from}\" failed: {}", error.message()),
         "look at that member with `kubectl etcd-health`, then try again".to_owned(),
     )
@@ -240,7 +241,7 @@ fn damaged(from: &str, part: &Path, report: &DbReport) -> StepFailure {
         kinds.join(", ")
     };
     refused(
-        "snapshot-damaged",
+        RefusalId::SnapshotDamaged,
         format!("the snapshot of \"{from}\" failed its check: {what}"),
         format!(
             "that member's database is broken, too: see `kubectl etcd-health db {}`",
@@ -249,11 +250,8 @@ fn damaged(from: &str, part: &Path, report: &DbReport) -> StepFailure {
     )
 }
 
-fn refused(id: &str, sentence: String, remedy: String) -> StepFailure {
-    StepFailure::Refused(vec![Refusal {
-        id: id.to_owned(),
-        ..Refusal::new(sentence, remedy)
-    }])
+fn refused(id: RefusalId, sentence: String, remedy: String) -> StepFailure {
+    StepFailure::Refused(vec![Refusal::new(id, sentence, remedy)])
 }
 
 /// Where snapshots go unless a folder is named.

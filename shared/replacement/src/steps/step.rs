@@ -8,11 +8,11 @@ use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 
 use crate::journal::JournalError;
-use crate::node::{NodeAccess, NodeError};
+use crate::node::{MemberManager, NodeError};
 use crate::options::Options;
 use crate::refusals::Refusal;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// A step by name; ordered as they are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl std::fmt::Display for StepId {
     }
 }
 
-/// What only the run itself knows: the journal's word, never the world's.
+/// What only the run itself knows: the journal's word, never the state's.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     /// The verified snapshot.
@@ -98,22 +98,22 @@ pub struct StepText {
     pub commands: Vec<String>,
 }
 
-/// One step. It can tell from the world whether it is already done, so that resuming is: look,
+/// One step. It can tell from the state whether it is already done, so that resuming is: look,
 /// skip what is done, go on.
 pub trait Step: Sync {
     /// Which.
     fn id(&self) -> StepId;
 
-    /// Whether the world already is as after this step (or never needs it).
-    fn is_done(&self, world: &World, facts: &Facts, options: &Options) -> bool;
+    /// Whether the state already is as after this step (or never needs it).
+    fn is_done(&self, state: &ReplacementState, facts: &Facts, options: &Options) -> bool;
 
     /// What it will do.
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         facts: &Facts,
         options: &Options,
-        node: &dyn NodeAccess,
+        node: &dyn MemberManager,
     ) -> StepText;
 
     /// Does it. It may be done again after it was interrupted anywhere.

@@ -3,10 +3,11 @@
 use futures_util::future::LocalBoxFuture;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
-use crate::node::{NodeAccess, NodeStep};
+use crate::node::{MemberManager, NodeStep};
+use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::run::Context;
-use crate::world::{RuntimeState, World};
+use crate::state::ReplacementState;
 
 /// Step 6.
 pub struct Stop;
@@ -16,25 +17,31 @@ impl Step for Stop {
         StepId::Stop
     }
 
-    fn is_done(&self, world: &World, _: &Facts, _: &Options) -> bool {
-        if world.starts_as_it_should() {
+    fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
+        if state.starts_as_it_should() {
             return true;
         }
         let stopped = matches!(
-            world.node.runtime,
+            state.node.runtime,
             RuntimeState::Stopped | RuntimeState::Absent
-        ) && !world.node.restarts_by_itself;
-        let data = &world.node.data;
+        ) && !state.node.restarts_by_itself;
+        let data = &state.node.data;
         stopped && (data.locked_by_us || data.in_container_layer || !data.member_present)
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, node: &dyn NodeAccess) -> StepText {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        node: &dyn MemberManager,
+    ) -> StepText {
         StepText {
             effect: format!(
                 "keeps {} ({}) from starting by itself, stops it, sees it gone, and holds the \
                  exclusive lock on its database so that no start can open it meanwhile; this can \
                  be taken back",
-                world.node.place, world.node.runtime_text
+                state.node.place, state.node.runtime_text
             ),
             commands: node.commands(NodeStep::Stop),
         }
@@ -49,7 +56,7 @@ impl Step for Stop {
             // again, and another member may have died.
             context.check_afresh().await?;
             // Or another process of this run, whose lock was waited for, has brought the new one up.
-            if self.is_done(&context.world, &context.facts, context.options) {
+            if self.is_done(&context.state, &context.facts, context.options) {
                 return Ok(());
             }
             context.still_ours().await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use base::error::ShownError;
-use diagnosis::model::{Alarm, AlarmKind};
+use diagnosis::model::{Alarm, AlarmKind, RefusalId};
 use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 
@@ -11,11 +11,11 @@ use super::step::{Facts, Step, StepFailure, StepId, StepText};
 use crate::api_server;
 use crate::hashes::{self, Agreement};
 use crate::journal::Event;
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
 use crate::options::Options;
 use crate::patience::Patience;
 use crate::run::Context;
-use crate::world::World;
+use crate::state::ReplacementState;
 
 /// How many seconds and times it is looked again: a leader may just be changing, or the new member serves
 /// clients late (see [`wait`](super::wait)).
@@ -29,11 +29,17 @@ impl Step for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &World, _: &Facts, _: &Options) -> bool {
+    fn is_done(&self, _: &ReplacementState, _: &Facts, _: &Options) -> bool {
         false
     }
 
-    fn describe(&self, world: &World, _: &Facts, _: &Options, _: &dyn NodeAccess) -> StepText {
+    fn describe(
+        &self,
+        state: &ReplacementState,
+        _: &Facts,
+        _: &Options,
+        _: &dyn MemberManager,
+    ) -> StepText {
         StepText {
             effect: "sees that every member answers reads with the right identity, that there is \
                      one leader and equal data (HashKV), disarms what alarms of removed members are \
@@ -41,8 +47,8 @@ impl Step for Verify {
                      away"
                 .to_owned(),
             commands: vec![
-                world.etcdctl("endpoint hashkv --cluster"),
-                world.etcdctl("alarm list"),
+                state.etcdctl("endpoint hashkv --cluster"),
+                state.etcdctl("alarm list"),
             ],
         }
     }
@@ -71,7 +77,7 @@ async fn verify(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(),
             // Only now are writes accepted again.
             continue;
         }
-        match fault(&context.world, context.options) {
+        match fault(&context.state, context.options) {
             None => return Ok(()),
             Some(fault) => wrong = fault,
         }
@@ -82,16 +88,16 @@ async fn verify(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(),
 }
 
 /// What is not as it must be at the end.
-pub(crate) fn fault(world: &World, options: &Options) -> Option<ShownError> {
+pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
     let not_well = |what: String| {
         Some(ShownError::failed(format!(
             "the cluster is not well yet: {what}"
         )))
     };
     // Who chose to go on without a comparison cannot be made to have one at the end.
-    let needs_hashes = !options.overrides("hash-unknown");
+    let needs_hashes = !options.overrides(RefusalId::HashUnknown);
     let mut leaders = BTreeSet::new();
-    for peer in world.peers() {
+    for peer in state.peers() {
         let label = peer.listed.label();
         if !peer.listed.is_started() {
             return not_well(format!("\"{label}\" has not started"));
@@ -116,7 +122,7 @@ pub(crate) fn fault(world: &World, options: &Options) -> Option<ShownError> {
     if leaders.len() != 1 || leaders.iter().any(|leader| leader.0 == 0) {
         return not_well("the members do not agree on one leader".to_owned());
     }
-    match hashes::agreement(world) {
+    match hashes::agreement(state) {
         Agreement::Equal => {}
         Agreement::NotComparable if !needs_hashes => {}
         Agreement::NotComparable => {
@@ -129,12 +135,12 @@ pub(crate) fn fault(world: &World, options: &Options) -> Option<ShownError> {
             return not_well(format!("the members' data differs (HashKV): {groups}"));
         }
     }
-    alarm(world, options)
+    alarm(state, options)
 }
 
 /// While any alarm stands etcd takes no writes.
-fn alarm(world: &World, options: &Options) -> Option<ShownError> {
-    let peers = world.peers();
+fn alarm(state: &ReplacementState, options: &Options) -> Option<ShownError> {
+    let peers = state.peers();
     let mut told = peers.iter().filter_map(|peer| peer.seen.alarms.value());
     let Some(first) = told.next() else {
         return Some(ShownError::failed(
@@ -147,7 +153,7 @@ fn alarm(world: &World, options: &Options) -> Option<ShownError> {
         .find(|peer| peer.listed.id == alarm.member_id)
         .map_or_else(|| alarm.member_id.to_string(), |peer| peer.listed.label());
     let kind = word(alarm.kind);
-    let disarm = world.etcdctl("alarm disarm");
+    let disarm = state.etcdctl("alarm disarm");
     let error = ShownError::failed(format!(
         "etcd takes no writes: the {kind} alarm of \"{label}\" stands"
     ));
@@ -163,7 +169,7 @@ fn alarm(world: &World, options: &Options) -> Option<ShownError> {
             "that member is to be replaced, too: `{}`",
             options.command(&format!("node {label}"))
         )),
-        AlarmKind::Other => error.hinted(format!("see `{}`", world.etcdctl("alarm list"))),
+        AlarmKind::Other => error.hinted(format!("see `{}`", state.etcdctl("alarm list"))),
     })
 }
 
@@ -176,9 +182,9 @@ fn word(kind: AlarmKind) -> &'static str {
 }
 
 /// The alarms of members that no list has any more. One that names no member (id 0) may mean any.
-pub(crate) fn stale_alarms(world: &World) -> Vec<Alarm> {
-    let listed: Vec<_> = world.observation.listed().map(|(l, _)| l.id).collect();
-    let survivors = world.survivors();
+pub(crate) fn stale_alarms(state: &ReplacementState) -> Vec<Alarm> {
+    let listed: Vec<_> = state.observation.listed().map(|(l, _)| l.id).collect();
+    let survivors = state.survivors();
     let mut stale: Vec<Alarm> = Vec::new();
     for alarm in survivors
         .iter()
@@ -195,7 +201,7 @@ pub(crate) fn stale_alarms(world: &World) -> Vec<Alarm> {
 
 /// An alarm outlives the member that raised it and blocks every write; returns whether there was one.
 async fn disarm(context: &mut Context<'_>) -> Result<bool, StepFailure> {
-    let stale = stale_alarms(&context.world);
+    let stale = stale_alarms(&context.state);
     for alarm in &stale {
         context.still_ours().await?;
         let endpoint = context.survivor_endpoint()?;

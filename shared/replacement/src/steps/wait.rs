@@ -8,11 +8,12 @@ use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 
 use super::step::{Facts, Step, StepFailure, StepId, StepText};
-use crate::node::NodeAccess;
+use crate::node::MemberManager;
+use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::patience::Patience;
 use crate::run::Context;
-use crate::world::{RuntimeState, World};
+use crate::state::ReplacementState;
 
 /// A kubelet starts a new manifest's pod within seconds.
 const NOT_STARTED: Duration = Duration::from_secs(45);
@@ -28,32 +29,32 @@ impl Step for Wait {
         StepId::Wait
     }
 
-    fn is_done(&self, world: &World, _: &Facts, _: &Options) -> bool {
-        let entry = world.entry();
-        world.id_to_remove().is_none()
+    fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
+        let entry = state.entry();
+        state.id_to_remove().is_none()
             && entry.is_some_and(|entry| entry.is_started() && !entry.is_learner)
-            && world
+            && state
                 .target_health()
                 .is_some_and(|health| health.is_healthy())
     }
 
     fn describe(
         &self,
-        world: &World,
+        state: &ReplacementState,
         _: &Facts,
         options: &Options,
-        _: &dyn NodeAccess,
+        _: &dyn MemberManager,
     ) -> StepText {
         let mut commands = Vec::new();
         let mut effect = "waits until the new member has started and received the data".to_owned();
-        if world.adds_learner(options) {
+        if state.adds_learner(options) {
             effect.push_str(", then promotes it to a voter through the leader");
             // Where the target still leads, another one will by then.
-            let mut heirs = world.survivors().into_iter();
-            let leader = heirs.find(|peer| Some(peer.listed.id) == world.leader());
-            let leader = leader.or_else(|| world.most_advanced());
+            let mut heirs = state.survivors().into_iter();
+            let leader = heirs.find(|peer| Some(peer.listed.id) == state.leader());
+            let leader = leader.or_else(|| state.most_advanced());
             let leader = leader.map(|peer| peer.listed.id);
-            commands.push(world.commands().etcdctl(leader, "member promote NEW_ID"));
+            commands.push(state.commands().etcdctl(leader, "member promote NEW_ID"));
         }
         StepText { effect, commands }
     }
@@ -78,14 +79,14 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
     let mut election = Patience::of(ELECTION);
     loop {
         context.look().await?;
-        if Wait.is_done(&context.world, &context.facts, context.options) {
+        if Wait.is_done(&context.state, &context.facts, context.options) {
             return Ok(());
         }
-        let awaited = awaited(&context.world);
-        let is_current = context.world.observation.has_current_list();
-        match context.world.entry().cloned() {
+        let awaited = awaited(&context.state);
+        let is_current = context.state.observation.has_current_list();
+        match context.state.entry().cloned() {
             // No patience cures that: the last step says what does.
-            Some(entry) if entry.is_started() && context.world.has_wrong_data(entry.id) => {
+            Some(entry) if entry.is_started() && context.state.has_wrong_data(entry.id) => {
                 return Ok(());
             }
             // The leader itself says when it is in sync; asked too early, it says no.
@@ -105,21 +106,21 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
             // No leader for a moment, and a list from somebody's memory; or it has yet to start.
             _ => {}
         }
-        if may_have_quorum(&context.world) {
+        if may_have_quorum(&context.state) {
             election = Patience::of(ELECTION);
         } else if !election.lasts() {
             return Err(context.no_survivor());
         }
         if begun.elapsed() > context.options.wait {
             return Err(too_long(
-                &context.world,
+                &context.state,
                 context.options,
                 &awaited,
                 not_promoted,
             ));
         }
         // It may come up yet, but nobody should wait for long without knowing that.
-        let node = &context.world.node;
+        let node = &context.state.node;
         if node.runtime == RuntimeState::CrashLooping && !is_told {
             let words = node.last_words.as_deref().unwrap_or_default();
             let text = format!(
@@ -145,23 +146,23 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
 }
 
 /// Whether the cluster has a quorum, or gets it by what is awaited: the start of a voter.
-fn may_have_quorum(world: &World) -> bool {
-    let awaits_vote = world
+fn may_have_quorum(state: &ReplacementState) -> bool {
+    let awaits_vote = state
         .entry()
         .is_some_and(|e| !e.is_started() && !e.is_learner);
-    awaits_vote || !world.survivors().is_empty() || followed_leader(&world.observation).is_some()
+    awaits_vote || !state.survivors().is_empty() || followed_leader(&state.observation).is_some()
 }
 
 /// What the new member has yet to do.
-pub(crate) fn awaited(world: &World) -> String {
-    let Some(entry) = world.entry() else {
+pub(crate) fn awaited(state: &ReplacementState) -> String {
+    let Some(entry) = state.entry() else {
         return "waiting for a leader".to_owned();
     };
     if !entry.is_started() {
         return "waiting for the new member to start".to_owned();
     }
     let status_of = |id| {
-        let peers = world.peers();
+        let peers = state.peers();
         let peer = peers.into_iter().find(|peer| Some(peer.listed.id) == id);
         peer.and_then(|peer| peer.seen.status.value().cloned())
     };
@@ -173,7 +174,7 @@ pub(crate) fn awaited(world: &World) -> String {
                 received the data"
             .to_owned();
     };
-    let theirs = world.most_advanced().map(|peer| peer.listed.id);
+    let theirs = state.most_advanced().map(|peer| peer.listed.id);
     let theirs = status_of(theirs).unwrap_or_default();
     format!(
         "receiving data: revision {} of {}, {} of {} MB",
@@ -185,7 +186,7 @@ pub(crate) fn awaited(world: &World) -> String {
 }
 
 fn too_long(
-    world: &World,
+    state: &ReplacementState,
     options: &Options,
     awaited: &str,
     not_promoted: Option<Box<ShownError>>,
@@ -197,17 +198,17 @@ fn too_long(
     if let Some(why) = not_promoted {
         error = error.caused_by(why.message());
     }
-    if world.node.runtime != RuntimeState::Running {
+    if state.node.runtime != RuntimeState::Running {
         error = error.caused_by(format!(
             "{} is {}",
-            world.node.place, world.node.runtime_text
+            state.node.place, state.node.runtime_text
         ));
     }
-    if let Some(words) = &world.node.last_words {
+    if let Some(words) = &state.node.last_words {
         error = error.caused_by(words);
     }
-    let advice = &world.node.words.not_started;
-    if world.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
+    let advice = &state.node.words.not_started;
+    if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
         error = error.hinted(advice);
     }
     StepFailure::Failed(Box::new(error))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A world with three members, the second of them broken.
+//! A state with three members, the second of them broken.
 
 use std::time::Duration;
 
@@ -11,8 +11,9 @@ use diagnosis::model::{
 };
 use jiff::Timestamp;
 
+use crate::node_view::{DataView, NodeView, NodeWords, RuntimeState, WalIdentity};
 use crate::options::Options;
-use crate::world::{DataView, NodeView, NodeWords, RuntimeState, Target, WalIdentity, World};
+use crate::state::{ReplacementState, Target};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -99,6 +100,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
         taken_at: Timestamp::UNIX_EPOCH,
         access: AccessReport {
             via: Via::Docker,
+            distribution: None,
             source: "test".to_owned(),
             flags: Vec::new(),
             from_cache: None,
@@ -117,15 +119,15 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
 }
 
 /// Member 2 of 3 crash-loops on its own data.
-pub fn incident() -> World {
-    world(vec![healthy(1), dead(2), healthy(3)])
+pub fn incident() -> ReplacementState {
+    state(vec![healthy(1), dead(2), healthy(3)])
 }
 
 /// These members; number 2 is the target.
-pub fn world(members: Vec<MemberObservation>) -> World {
+pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
     let list =
         "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=https://10.0.0.3:2380";
-    World {
+    ReplacementState {
         observation: observation(members),
         target: Target {
             name: "etcd-n2".to_owned(),

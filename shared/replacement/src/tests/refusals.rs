@@ -5,18 +5,19 @@ use std::time::Duration;
 use cluster::access::process_from_inspect;
 use diagnosis::model::{
     Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
-    ProbeErrorKind, ProcessObservation, Version,
+    ProbeErrorKind, ProcessObservation, RefusalId, Version,
 };
 
-use super::made::{CLUSTER, dead, header, healthy, id, incident, listed, options, world};
+use super::made::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
 use crate::node::RunRecord;
+use crate::node_view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use crate::options::Options;
-use crate::refusals::{ALL, check};
+use crate::refusals::check;
 use crate::run::may_pass;
-use crate::world::{AsideView, Earlier, LockHolder, Obstacle, RuntimeState, WalIdentity, World};
+use crate::state::{Earlier, ReplacementState};
 
-fn ids(world: &World) -> Vec<String> {
-    check(world, &options())
+fn ids(state: &ReplacementState) -> Vec<RefusalId> {
+    check(state, &options())
         .into_iter()
         .map(|refusal| refusal.id)
         .collect()
@@ -37,43 +38,34 @@ fn with_hash(number: u64, hash: u32) -> MemberObservation {
 }
 
 #[test]
-fn ids_and_flags_are_unique_and_said_in_words() {
-    let all: Vec<_> = ALL.iter().flat_map(|family| family.iter()).collect();
-    for (at, kind) in all.iter().enumerate() {
-        assert!(!kind.title.is_empty() && !kind.why.is_empty());
-        for other in all.iter().skip(at + 1) {
-            assert_ne!(kind.id, other.id);
-            assert!(kind.override_flag.is_none() || kind.override_flag != other.override_flag);
-        }
-    }
-}
-
-#[test]
 fn the_incident_is_refused_by_nothing() {
-    assert_eq!(ids(&incident()), Vec::<String>::new());
+    assert_eq!(ids(&incident()), Vec::<RefusalId>::new());
 }
 
 #[test]
-fn each_world_is_refused_for_its_own_reason() {
-    let with = |change: &dyn Fn(&mut World)| {
-        let mut world = incident();
-        change(&mut world);
-        ids(&world)
+fn each_state_is_refused_for_its_own_reason() {
+    let with = |change: &dyn Fn(&mut ReplacementState)| {
+        let mut state = incident();
+        change(&mut state);
+        ids(&state)
     };
-    let cases: Vec<(&str, Vec<String>)> = vec![
+    let cases: Vec<(RefusalId, Vec<RefusalId>)> = vec![
         (
-            "single-member",
+            RefusalId::SingleMember,
             ids(&{
-                let mut alone = world(vec![dead(2)]);
+                let mut alone = state(vec![dead(2)]);
                 alone.observation.list_source = ListSource::Linearizable {
                     member: "etcd-n2".to_owned(),
                 };
                 alone
             }),
         ),
-        ("quorum-lost", ids(&world(vec![dead(1), dead(2), dead(3)]))),
         (
-            "list-not-current",
+            RefusalId::QuorumLost,
+            ids(&state(vec![dead(1), dead(2), dead(3)])),
+        ),
+        (
+            RefusalId::ListNotCurrent,
             with(&|w| {
                 w.observation.list_source = ListSource::Serializable {
                     member: "etcd-n1".to_owned(),
@@ -81,11 +73,11 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "quorum-would-be-lost",
-            ids(&world(vec![healthy(1), dead(2), dead(3)])),
+            RefusalId::QuorumWouldBeLost,
+            ids(&state(vec![healthy(1), dead(2), dead(3)])),
         ),
         (
-            "unstarted-member",
+            RefusalId::UnstartedMember,
             with(&|w| {
                 let mut stranger = dead(4);
                 stranger.listed = Some(ListedMember {
@@ -98,7 +90,7 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "another-learner",
+            RefusalId::AnotherLearner,
             with(&|w| {
                 let mut learner = healthy(4);
                 if let Some(listed) = &mut learner.listed {
@@ -108,7 +100,7 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "duplicate-names",
+            RefusalId::DuplicateNames,
             with(&|w| {
                 if let Some(listed) = &mut w.observation.members[2].listed {
                     listed.name = "etcd-n1".to_owned();
@@ -116,7 +108,7 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "nospace",
+            RefusalId::Nospace,
             with(&|w| {
                 let alarm = Alarm {
                     member_id: id(1),
@@ -126,7 +118,7 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "corrupt-survivor",
+            RefusalId::CorruptSurvivor,
             with(&|w| {
                 let alarm = Alarm {
                     member_id: id(3),
@@ -136,28 +128,31 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "hash-unequal",
-            ids(&world(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
+            RefusalId::HashUnequal,
+            ids(&state(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
         ),
         (
-            "hash-unknown",
+            RefusalId::HashUnknown,
             with(&|w| w.observation.members[2].hash_kv = Probe::NotTried),
         ),
         (
-            "image-too-old",
+            RefusalId::ImageTooOld,
             with(&|w| w.node.etcd_version = Some(Version::new(3, 3, 27))),
         ),
         (
-            "image-too-new",
+            RefusalId::ImageTooNew,
             with(&|w| w.node.etcd_version = Some(Version::new(3, 6, 1))),
         ),
         (
-            "image-version-unknown",
+            RefusalId::ImageVersionUnknown,
             with(&|w| w.node.etcd_version = None),
         ),
-        ("no-room", with(&|w| w.node.data.free_bytes = 1_000_000)),
         (
-            "another-replace",
+            RefusalId::NoRoom,
+            with(&|w| w.node.data.free_bytes = 1_000_000),
+        ),
+        (
+            RefusalId::AnotherReplace,
             with(&|w| {
                 w.foreign_lock = Some(LockHolder {
                     run: "theirs".to_owned(),
@@ -166,21 +161,21 @@ fn each_world_is_refused_for_its_own_reason() {
             }),
         ),
         (
-            "not-the-member",
+            RefusalId::NotTheMember,
             with(&|w| w.target.name = "etcd-n7".to_owned()),
         ),
         (
-            "data-symlink",
+            RefusalId::DataSymlink,
             with(&|w| {
                 w.node.obstacles.push(Obstacle {
-                    refusal: "data-symlink".to_owned(),
+                    refusal: RefusalId::DataSymlink,
                     sentence: "it is a link".to_owned(),
                     remedy: "mount the folder".to_owned(),
                 })
             }),
         ),
         (
-            "process-absent",
+            RefusalId::ProcessAbsent,
             with(&|w| {
                 w.node.runtime = RuntimeState::Absent;
                 w.node.has_current = false;
@@ -188,77 +183,71 @@ fn each_world_is_refused_for_its_own_reason() {
         ),
     ];
     for (want, got) in cases {
-        assert!(got.iter().any(|id| id == want), "{want}: {got:?}");
+        assert!(got.contains(&want), "{want}: {got:?}");
     }
 }
 
 /// A firewall between this machine and a follower that works is no reason to replace it.
 #[test]
 fn a_running_member_that_is_merely_out_of_reach_is_left_alone() {
-    let mut world = incident();
-    world.node.runtime = RuntimeState::Running;
+    let mut state = incident();
+    state.node.runtime = RuntimeState::Running;
     let silent = |kind| Probe::failed(kind, "silent");
-    world.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
-    assert_eq!(ids(&world), ["target-healthy"]);
+    state.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
+    assert_eq!(ids(&state), [RefusalId::TargetHealthy]);
     // One that takes connections and answers none of them hangs.
     for kind in [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout] {
-        world.observation.members[1].linearizable_read = silent(kind);
-        assert_eq!(ids(&world), Vec::<String>::new(), "{kind:?}");
+        state.observation.members[1].linearizable_read = silent(kind);
+        assert_eq!(ids(&state), Vec::<RefusalId>::new(), "{kind:?}");
     }
 }
 
 /// While one of two is stopped and still listed the other has no quorum, and the API server no etcd.
 #[test]
 fn one_of_two_cannot_be_stopped_while_the_cluster_works() {
-    let mut two = world(vec![healthy(1), healthy(2)]);
+    let mut two = state(vec![healthy(1), healthy(2)]);
     two.node.runtime = RuntimeState::Running;
     let found = ids(&two);
-    assert!(
-        found.contains(&"quorum-would-be-lost".to_owned()),
-        "{found:?}"
-    );
-    let three = world(vec![healthy(1), healthy(2), healthy(3)]);
+    assert!(found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
+    let three = state(vec![healthy(1), healthy(2), healthy(3)]);
     let found = ids(&three);
-    assert!(
-        !found.contains(&"quorum-would-be-lost".to_owned()),
-        "{found:?}"
-    );
+    assert!(!found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
 }
 
 /// The alarm of the member that was removed: the verification disarms it.
 #[test]
 fn an_alarm_of_a_member_that_is_gone_keeps_nobody_waiting() {
-    let mut removed = world(vec![healthy(1), healthy(3)]);
+    let mut removed = state(vec![healthy(1), healthy(3)]);
     let alarm = Alarm {
         member_id: id(2),
         kind: AlarmKind::NoSpace,
     };
     removed.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
     let found = ids(&removed);
-    assert!(!found.contains(&"nospace".to_owned()), "{found:?}");
+    assert!(!found.contains(&RefusalId::Nospace), "{found:?}");
 }
 
 /// `on-failure:5` gives up: a new member that is broken, too, is then merely stopped.
 #[test]
 fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
-    let mut world = incident();
-    world.earlier = Some(Earlier {
+    let mut state = incident();
+    state.earlier = Some(Earlier {
         run: "r".to_owned(),
         old_id: Some(id(9)),
     });
-    world.node.runtime = RuntimeState::Stopped;
-    assert_eq!(world.id_to_remove(), None, "it is to be started");
-    world.node.last_words = Some("panic: freepages: failed to get all reachable pages".to_owned());
-    assert_eq!(world.id_to_remove(), Some(id(2)));
+    state.node.runtime = RuntimeState::Stopped;
+    assert_eq!(state.id_to_remove(), None, "it is to be started");
+    state.node.last_words = Some("panic: freepages: failed to get all reachable pages".to_owned());
+    assert_eq!(state.id_to_remove(), Some(id(2)));
 }
 
 #[test]
 fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
-    let mut world = incident();
-    world.node.data.wal_free_bytes = Some(100_000_000);
-    assert_eq!(ids(&world), ["no-room"]);
-    world.node.data.wal_free_bytes = Some(200_000_000);
-    assert_eq!(ids(&world), Vec::<String>::new());
+    let mut state = incident();
+    state.node.data.wal_free_bytes = Some(100_000_000);
+    assert_eq!(ids(&state), [RefusalId::NoRoom]);
+    state.node.data.wal_free_bytes = Some(200_000_000);
+    assert_eq!(ids(&state), Vec::<RefusalId>::new());
 }
 
 /// The room that the old data leaves counts where it leaves; and a folder that it went to is no ground to
@@ -267,19 +256,19 @@ fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
 fn another_folder_for_the_old_data_makes_room() {
     let mut full = incident();
     full.node.data.free_bytes = 0;
-    assert_eq!(ids(&full), ["no-room"]);
+    assert_eq!(ids(&full), [RefusalId::NoRoom]);
     full.node.data.aside = Some(AsideView {
         folder: "/mnt/b".to_owned(),
         takes_bytes: 300_000_000,
         frees_bytes: 200_000_000,
     });
-    assert_eq!(ids(&full), Vec::<String>::new());
+    assert_eq!(ids(&full), Vec::<RefusalId>::new());
     full.node.obstacles.push(Obstacle {
-        refusal: "aside-dir".to_owned(),
+        refusal: RefusalId::AsideDir,
         sentence: "it is not there".to_owned(),
         remedy: "make it".to_owned(),
     });
-    assert_eq!(ids(&full), ["aside-dir"]);
+    assert_eq!(ids(&full), [RefusalId::AsideDir]);
 
     let mut unstarted = dead(2);
     if let Some(listed) = &mut unstarted.listed {
@@ -287,15 +276,15 @@ fn another_folder_for_the_old_data_makes_room() {
     }
     full.observation.members[1] = unstarted;
     assert!(full.data_is_the_entrys());
-    assert_eq!(ids(&full), ["no-room"], "nothing leaves any more");
+    assert_eq!(ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
     // What the new member has received has its room already.
     full.node.data.free_bytes = 60_000_000;
-    assert_eq!(ids(&full), Vec::<String>::new());
+    assert_eq!(ids(&full), Vec::<RefusalId>::new());
 }
 
-fn flags(world: &mut World, words: &[&str]) {
+fn flags(state: &mut ReplacementState, words: &[&str]) {
     let name = ["etcd", "--name=etcd-n2"];
-    world.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
+    state.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
 }
 
 /// kubespray's etcd-events on the same nodes: healthy, while the target is etcd's. Its data was made by its own
@@ -319,35 +308,35 @@ fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
     // This cluster has one of its name, and then none.
     let refusal = check(&stranger, &options()).remove(0);
     assert!(refusal.sentence.contains("is no member of"), "{refusal:?}");
-    assert_eq!(refusal.id, "not-the-member");
+    assert_eq!(refusal.id, RefusalId::NotTheMember);
     stranger.observation.members.remove(1);
-    assert_eq!(ids(&stranger), ["not-the-member"]);
+    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
     stranger.node.data.identity = None;
     stranger.earlier = Some(Earlier {
         run: "r".to_owned(),
         old_id: Some(id(2)),
     });
-    assert_eq!(ids(&stranger), ["not-the-member"]);
+    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
     // A run that set its data aside had seen whose it was.
     stranger.node.lock = Some(LockHolder {
         run: "r".to_owned(),
         ..LockHolder::default()
     });
-    assert_eq!(ids(&stranger), Vec::<String>::new());
+    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
     (stranger.node.lock, stranger.earlier) = (None, None);
     // Its data is this cluster's: then its list is merely old.
     stranger.node.data.identity = Some(WalIdentity {
         member: id(2),
         cluster: CLUSTER,
     });
-    assert_eq!(ids(&stranger), Vec::<String>::new());
+    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
 }
 
 /// Removed by hand, wiped, and started as a cluster of its own: that is to be cured where all else speaks for it.
 #[test]
 fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
     let lost = |url: &str, token: &str| {
-        let mut lost = world(vec![healthy(1), healthy(3)]);
+        let mut lost = state(vec![healthy(1), healthy(3)]);
         let list = format!("--initial-cluster=etcd-n2={url}");
         lost.target.peer_urls = vec![url.to_owned()];
         let own = format!("--initial-advertise-peer-urls={url}");
@@ -367,31 +356,40 @@ fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
         }
         ids(&lost)
     };
-    assert_eq!(lost("https://10.0.0.2:2380", "k8s"), Vec::<String>::new());
-    assert_eq!(lost("https://10.0.0.2:2380", "events"), ["not-the-member"]);
-    assert_eq!(lost("https://10.0.0.2:2382", "k8s"), ["not-the-member"]);
+    assert_eq!(
+        lost("https://10.0.0.2:2380", "k8s"),
+        Vec::<RefusalId>::new()
+    );
+    assert_eq!(
+        lost("https://10.0.0.2:2380", "events"),
+        [RefusalId::NotTheMember]
+    );
+    assert_eq!(
+        lost("https://10.0.0.2:2382", "k8s"),
+        [RefusalId::NotTheMember]
+    );
 }
 
-fn of_version(mut world: World, version: &str) -> World {
-    for member in &mut world.observation.members {
+fn of_version(mut state: ReplacementState, version: &str) -> ReplacementState {
+    for member in &mut state.observation.members {
         if let Some(mut status) = member.status.value().cloned() {
             status.version = version.to_owned();
             member.status = Probe::answered(status, Duration::ZERO);
         }
     }
-    world.node.etcd_version = version.parse().ok();
-    world
+    state.node.etcd_version = version.parse().ok();
+    state
 }
 
 /// Two voters of which one never started are a cluster that stands still for good.
 #[test]
 fn a_second_voter_is_not_added_beside_a_single_one() {
     // The dead one of two was removed by hand.
-    let alone = |version| of_version(world(vec![healthy(1)]), version);
+    let alone = |version| of_version(state(vec![healthy(1)]), version);
     for learners_are_safe in ["3.4.23", "3.5.30"] {
-        assert_eq!(ids(&alone(learners_are_safe)), Vec::<String>::new());
+        assert_eq!(ids(&alone(learners_are_safe)), Vec::<RefusalId>::new());
     }
-    assert_eq!(ids(&alone("3.5.16")), ["voter-beside-one"]);
+    assert_eq!(ids(&alone("3.5.16")), [RefusalId::VoterBesideOne]);
     let by_choice = Options {
         no_learner: true,
         ..options()
@@ -400,25 +398,28 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
     assert!(refusals[0].remedy.contains("--no-learner"), "{refusals:?}");
     // Overridden it still is no voter that is added.
     let overridden = Options {
-        overridden: vec!["voter-beside-one".to_owned()],
+        overridden: vec![RefusalId::VoterBesideOne],
         ..options()
     };
     assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
     assert!(alone("3.5.16").adds_learner(&overridden));
     let three = of_version(incident(), "3.5.16");
-    assert_eq!(ids(&three), Vec::<String>::new());
+    assert_eq!(ids(&three), Vec::<RefusalId>::new());
     assert!(!three.adds_learner(&overridden));
 }
 
 /// Three that follow one leader and answer too late are a slow cluster, and nothing to start over from.
 #[test]
 fn a_slow_cluster_is_not_called_one_without_quorum() {
-    let mut slow = world(vec![healthy(1), healthy(2), healthy(3)]);
+    let mut slow = state(vec![healthy(1), healthy(2), healthy(3)]);
     for member in &mut slow.observation.members {
         member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "too late");
     }
     let refusals = check(&slow, &options());
-    let refusal = refusals.iter().find(|r| r.id == "quorum-lost").unwrap();
+    let refusal = refusals
+        .iter()
+        .find(|r| r.id == RefusalId::QuorumLost)
+        .unwrap();
     assert!(refusal.sentence.contains("too slow"), "{refusal:?}");
     assert!(refusal.steps.is_empty(), "{refusal:?}");
 }
@@ -426,11 +427,14 @@ fn a_slow_cluster_is_not_called_one_without_quorum() {
 /// Who adds members to one that still has the flag loses them at its next restart.
 #[test]
 fn the_forced_new_cluster_starts_again_without_its_flag_before_anything_is_added() {
-    let mut lost = world(vec![healthy(1), dead(2), dead(3)]);
+    let mut lost = state(vec![healthy(1), dead(2), dead(3)]);
     lost.observation.members[0].linearizable_read =
         Probe::failed(ProbeErrorKind::NoAnswer, "no leader");
     let refusals = check(&lost, &options());
-    let refusal = refusals.iter().find(|r| r.id == "quorum-lost").unwrap();
+    let refusal = refusals
+        .iter()
+        .find(|r| r.id == RefusalId::QuorumLost)
+        .unwrap();
     let at = |text: &str| refusal.steps.iter().position(|step| step.contains(text));
     let (with, without) = (at("alone with `--force"), at("again without `--force"));
     assert!(at("snapshot save") < with && with < without, "{refusal:?}");
@@ -440,35 +444,35 @@ fn the_forced_new_cluster_starts_again_without_its_flag_before_anything_is_added
 #[test]
 fn three_five_zero_is_refused_and_three_five_one_is_not() {
     let of = |version| ids(&of_version(incident(), version));
-    assert_eq!(of("3.5.0"), ["etcd-3.5.0"]);
-    assert_eq!(of("3.5.1"), Vec::<String>::new());
+    assert_eq!(of("3.5.0"), [RefusalId::Etcd350]);
+    assert_eq!(of("3.5.1"), Vec::<RefusalId>::new());
 }
 
 #[test]
 fn a_healthy_target_is_refused_unless_its_data_differs_or_it_is_overridden() {
-    let mut healthy_world = world(vec![healthy(1), healthy(2), healthy(3)]);
-    healthy_world.node.runtime = RuntimeState::Running;
-    assert_eq!(ids(&healthy_world), ["target-healthy"]);
+    let mut healthy_state = state(vec![healthy(1), healthy(2), healthy(3)]);
+    healthy_state.node.runtime = RuntimeState::Running;
+    assert_eq!(ids(&healthy_state), [RefusalId::TargetHealthy]);
 
-    let mut diverged = world(vec![with_hash(1, 7), with_hash(2, 8), with_hash(3, 7)]);
+    let mut diverged = state(vec![with_hash(1, 7), with_hash(2, 8), with_hash(3, 7)]);
     diverged.node.runtime = RuntimeState::Running;
-    assert_eq!(ids(&diverged), Vec::<String>::new());
+    assert_eq!(ids(&diverged), Vec::<RefusalId>::new());
 
     let mut options = options();
-    options.overridden = vec!["target-healthy".to_owned()];
-    let refusals = check(&healthy_world, &options);
+    options.overridden = vec![RefusalId::TargetHealthy];
+    let refusals = check(&healthy_state, &options);
     assert!(refusals.iter().all(|refusal| refusal.overridden));
 }
 
 #[test]
 fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
     let five = |version: &str| {
-        let world = world(vec![healthy(1), dead(2), healthy(3), healthy(4), dead(5)]);
-        check(&of_version(world, version), &options())
+        let state = state(vec![healthy(1), dead(2), healthy(3), healthy(4), dead(5)]);
+        check(&of_version(state, version), &options())
     };
     let old = five("3.4.23");
     assert_eq!(old.len(), 1, "{old:?}");
-    assert_eq!(old[0].id, "change-would-be-refused");
+    assert_eq!(old[0].id, RefusalId::ChangeWouldBeRefused);
     assert!(old[0].sentence.contains("etcd-n5"), "it is named: {old:?}");
     assert_eq!(five("3.5.30"), []);
 }
@@ -477,22 +481,22 @@ fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
 /// then passes with it, and the target must not be put back at once.
 #[test]
 fn all_that_a_survivors_silence_causes_may_pass() {
-    let world = world(vec![healthy(1), dead(2), dead(3)]);
-    let refusals = check(&world, &options());
+    let state = state(vec![healthy(1), dead(2), dead(3)]);
+    let refusals = check(&state, &options());
     assert!(refusals.len() > 1, "{refusals:?}");
     for refusal in refusals {
-        assert!(may_pass(&refusal, &world), "{refusal:?}");
+        assert!(may_pass(&refusal, &state), "{refusal:?}");
     }
 }
 
 /// Killed before anything was recorded, on a machine that is gone: nobody can resume it.
 #[test]
 fn the_lock_file_of_a_run_without_a_record_is_named_and_another_is_not() {
-    let mut world = incident();
-    world.node.lock = Some(LockHolder::default());
-    let remedy = |world: &World| check(world, &options()).remove(0).remedy;
+    let mut state = incident();
+    state.node.lock = Some(LockHolder::default());
+    let remedy = |state: &ReplacementState| check(state, &options()).remove(0).remedy;
     let file = "\"/var/lib/etcd/.kubectl-etcd-replace.lock\"";
-    assert!(remedy(&world).contains(file), "{}", remedy(&world));
-    world.node.record = Some(RunRecord::default());
-    assert!(!remedy(&world).contains(file), "{}", remedy(&world));
+    assert!(remedy(&state).contains(file), "{}", remedy(&state));
+    state.node.record = Some(RunRecord::default());
+    assert!(!remedy(&state).contains(file), "{}", remedy(&state));
 }

@@ -1,29 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::made::{CLUSTER, dead, healthy, id, incident, listed, world};
-use crate::refusals;
-use crate::start::{ENTRIES, PROCESSES, Start, start};
-use crate::steps::StepId;
-use crate::world::{EntryState, ProcessState, RuntimeState, WalIdentity};
+use super::made::{CLUSTER, dead, healthy, id, incident, listed, state};
 
-#[test]
-fn every_cell_has_a_step_or_a_refusal_that_exists() {
-    for entry in ENTRIES {
-        for process in PROCESSES {
-            if let Start::Refused { refusal, .. } = start(entry, process) {
-                assert!(refusals::kind(refusal).is_some(), "{refusal}");
-            }
-        }
-    }
-}
+use crate::node_view::{RuntimeState, WalIdentity};
+use crate::start::{Start, start};
+use crate::state::{EntryState, ProcessState};
+use crate::steps::StepId;
 
 #[test]
 fn the_incident_starts_with_a_stop() {
-    let world = incident();
-    assert_eq!(world.entry_state(), EntryState::ListedStarted);
-    assert_eq!(world.process_state(), ProcessState::CrashLooping);
+    let state = incident();
+    assert_eq!(state.entry_state(), EntryState::ListedStarted);
+    assert_eq!(state.process_state(), ProcessState::CrashLooping);
     assert!(matches!(
-        start(world.entry_state(), world.process_state()),
+        start(state.entry_state(), state.process_state()),
         Start::At {
             step: StepId::Stop,
             ..
@@ -33,27 +23,27 @@ fn the_incident_starts_with_a_stop() {
 
 #[test]
 fn what_answers_decides_between_member_and_foreign() {
-    let mut world = world(vec![healthy(1), healthy(2), healthy(3)]);
-    world.node.runtime = RuntimeState::Running;
-    assert_eq!(world.process_state(), ProcessState::RunningAsMember);
-    if let Some(member) = world.observation.members.get_mut(1) {
+    let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
+    state.node.runtime = RuntimeState::Running;
+    assert_eq!(state.process_state(), ProcessState::RunningAsMember);
+    if let Some(member) = state.observation.members.get_mut(1) {
         let mut foreign = member.status.value().cloned().unwrap();
         foreign.header.cluster_id = diagnosis::model::ClusterId(0xbad);
         member.status = diagnosis::model::Probe::answered(foreign, std::time::Duration::ZERO);
     }
-    assert_eq!(world.process_state(), ProcessState::RunningForeign);
-    world.observation.members[1] = dead(2);
-    assert_eq!(world.process_state(), ProcessState::RunningSilent);
+    assert_eq!(state.process_state(), ProcessState::RunningForeign);
+    state.observation.members[1] = dead(2);
+    assert_eq!(state.process_state(), ProcessState::RunningSilent);
 }
 
 #[test]
 fn a_container_that_was_set_aside_counts_as_stopped() {
-    let mut world = incident();
-    world.node.runtime = RuntimeState::Absent;
-    world.node.has_current = false;
-    assert_eq!(world.process_state(), ProcessState::Absent);
-    world.node.kept = Some("etcd-before-20261122T101530Z".to_owned());
-    assert_eq!(world.process_state(), ProcessState::Stopped);
+    let mut state = incident();
+    state.node.runtime = RuntimeState::Absent;
+    state.node.has_current = false;
+    assert_eq!(state.process_state(), ProcessState::Absent);
+    state.node.kept = Some("etcd-before-20261122T101530Z".to_owned());
+    assert_eq!(state.process_state(), ProcessState::Stopped);
 }
 
 #[test]
@@ -65,17 +55,17 @@ fn an_entry_without_a_name_at_its_peer_url_is_the_targets() {
         client_urls: Vec::new(),
         ..listed(2)
     });
-    let mut world = world(vec![healthy(1), unstarted, healthy(3)]);
-    assert_eq!(world.entry_state(), EntryState::ListedUnstarted);
-    assert_eq!(world.id_to_remove(), None, "the entry is used, not removed");
-    assert!(!world.data_is_the_entrys(), "the old data is in its way");
-    world.node.data.identity = Some(WalIdentity {
+    let mut state = state(vec![healthy(1), unstarted, healthy(3)]);
+    assert_eq!(state.entry_state(), EntryState::ListedUnstarted);
+    assert_eq!(state.id_to_remove(), None, "the entry is used, not removed");
+    assert!(!state.data_is_the_entrys(), "the old data is in its way");
+    state.node.data.identity = Some(WalIdentity {
         member: id(9),
         cluster: CLUSTER,
     });
-    assert!(world.data_is_the_entrys());
+    assert!(state.data_is_the_entrys());
     assert!(
-        world
+        state
             .initial_cluster()
             .contains("etcd-n2=https://10.0.0.2:2380")
     );

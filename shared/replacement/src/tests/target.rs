@@ -3,7 +3,7 @@
 use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
 
-use super::made::{dead, healthy, id, world};
+use super::made::{dead, healthy, id, state};
 use crate::target::{Found, find};
 
 /// A container of `name` at this peer URL, whose list has a member at another port of node 1.
@@ -36,7 +36,7 @@ fn of_two_members_with_one_name_each_has_only_its_own_container() {
         }
     }
     members[1].process = Some(process("third", "etcd", "https://10.0.0.3:2380", 2380));
-    let observation = world(members).observation;
+    let observation = state(members).observation;
 
     let second = found(&observation, &id(2).to_string());
     assert!(second.process.is_none(), "{second:?}");
@@ -55,7 +55,7 @@ fn of_two_members_with_one_name_each_has_only_its_own_container() {
 fn two_clusters_on_one_node_are_told_apart_by_their_addresses() {
     let own = process("etcd", "etcd-n2", "https://10.0.0.2:2380", 2380);
     let events = process("events", "etcd-n2", "https://10.0.0.2:2382", 2382);
-    let mut both = world(vec![healthy(1), dead(2), healthy(3)]).observation;
+    let mut both = state(vec![healthy(1), dead(2), healthy(3)]).observation;
     both.members[1].process = Some(own);
     both.members.push(MemberObservation {
         label: "etcd-n2".to_owned(),
@@ -75,7 +75,7 @@ fn two_clusters_on_one_node_are_told_apart_by_their_addresses() {
 /// It moved to another address and its settings followed: whose it is, its list tells.
 #[test]
 fn a_member_that_advertises_another_url_still_has_its_container() {
-    let mut moved = world(vec![healthy(1), dead(2), healthy(3)]).observation;
+    let mut moved = state(vec![healthy(1), dead(2), healthy(3)]).observation;
     moved.members[1].process = Some(process("etcd", "etcd-n2", "https://10.0.0.9:2380", 2380));
     let member = found(&moved, "etcd-n2");
     assert_eq!(member.process.unwrap().name, "etcd");

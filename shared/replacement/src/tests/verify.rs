@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
 
-use super::made::{dead, healthy, id, options, world};
+use super::made::{dead, healthy, id, options, state};
+use crate::state::ReplacementState;
 use crate::steps::{awaited, fault, stale_alarms};
-use crate::world::World;
 
-fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> World {
-    let mut world = world(vec![healthy(1), healthy(2), healthy(3)]);
+fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
+    let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     let alarms: Vec<Alarm> = alarms
         .iter()
         .map(|(member_id, kind)| Alarm {
@@ -17,10 +17,10 @@ fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> World {
             kind: *kind,
         })
         .collect();
-    for member in &mut world.observation.members {
+    for member in &mut state.observation.members {
         member.alarms = Probe::answered(alarms.clone(), Duration::ZERO);
     }
-    world
+    state
 }
 
 /// Each of them keeps the cluster read-only, whoever raised it.
@@ -59,20 +59,20 @@ fn a_cluster_with_an_alarm_is_not_done() {
 /// Promoted, and not yet serving: that is no lack of data, and passes by itself.
 #[test]
 fn what_is_waited_for_is_said() {
-    let mut world = world(vec![healthy(1), dead(2), healthy(3)]);
+    let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
     assert!(
-        awaited(&world).contains("to serve clients"),
+        awaited(&state).contains("to serve clients"),
         "{}",
-        awaited(&world)
+        awaited(&state)
     );
-    world.observation.members[1] = healthy(2);
+    state.observation.members[1] = healthy(2);
     assert!(
-        awaited(&world).contains("revision 100 of 100"),
+        awaited(&state).contains("revision 100 of 100"),
         "{}",
-        awaited(&world)
+        awaited(&state)
     );
-    if let Some(listed) = &mut world.observation.members[1].listed {
+    if let Some(listed) = &mut state.observation.members[1].listed {
         listed.name = String::new();
     }
-    assert!(awaited(&world).ends_with("to start"), "{}", awaited(&world));
+    assert!(awaited(&state).ends_with("to start"), "{}", awaited(&state));
 }

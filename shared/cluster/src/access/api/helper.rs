@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{ManifestFolder, NodeObservation};
+use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
 use net::{Pem, TlsMaterial};
 
 use super::{certificates, manifests};
@@ -30,7 +30,7 @@ const K3S: [&str; 3] = [
 /// Client certificate files on a node that carries etcd, best first.
 fn files_on(etcd: &Discovered, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
     let mut files = pod.map(certificates::paths).unwrap_or_default();
-    if etcd.what.contains("k3s") {
+    if etcd.distribution == Some(Distribution::K3s) {
         files.push(K3S.map(str::to_owned));
     }
     files
@@ -103,7 +103,7 @@ pub async fn open(
     };
     let has_manifests = found.observation.etcd.as_ref().is_some_and(|place| {
         // kubeadm's folder; others keep theirs elsewhere.
-        place.source == "kubeadm" && place.static_pods
+        place.distribution == Some(Distribution::Kubeadm) && place.static_pods
     });
     if has_manifests {
         folders.push(manifests::FOLDER.to_owned());

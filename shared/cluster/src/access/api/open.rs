@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{ManifestFolder, Via};
+use diagnosis::model::{Distribution, ManifestFolder, Via};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use net::TlsMaterial;
@@ -123,7 +123,7 @@ pub async fn open(
     }
     way.notes.extend(unread);
     let mut way = noted_if_bare(way, settings, false);
-    if etcd.what.contains("k3s") {
+    if etcd.distribution == Some(Distribution::K3s) {
         // Its etcd is a part of k3s itself: no pod has it, and no engine.
         way.notes.pop();
         way.notes.push(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::KubernetesObservation;
+use diagnosis::model::{Distribution, KubernetesObservation};
 use futures_util::future::BoxFuture;
 
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
@@ -104,7 +104,9 @@ impl StreamFactory for PodStreams {
 
 fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
     let place = seen.etcd.as_ref();
-    let is_kubeadms = place.is_some_and(|place| place.source == "kubeadm" && place.static_pods);
+    let is_kubeadms = place.is_some_and(|place| {
+        place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+    });
     let nodes = seen.nodes.iter().filter(|_| is_kubeadms);
     let addresses = nodes.flat_map(|node| {
         let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
@@ -139,7 +141,7 @@ mod tests {
         };
         assert!(expected(&seen).is_empty(), "who knows where etcd is");
         seen.etcd = Some(EtcdPlace {
-            source: "kubeadm".to_owned(),
+            distribution: Some(Distribution::Kubeadm),
             static_pods: true,
             ..EtcdPlace::default()
         });

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::Distribution;
 use serde::{Deserialize, Serialize};
 
 use super::EtcdPod;
@@ -10,6 +11,7 @@ use crate::etcd::Endpoint;
 pub struct Discovered {
     /// What it is, for a sentence: "static pods made by kubeadm".
     pub what: String,
+    pub distribution: Option<Distribution>,
     /// How it runs.
     pub runs: Runs,
     /// Its pods.
@@ -41,6 +43,7 @@ impl Discovered {
     pub(super) fn without_pods(what: impl Into<String>, runs: Runs) -> Self {
         Self {
             what: what.into(),
+            distribution: None,
             runs,
             pods: Vec::new(),
             endpoints: Vec::new(),
@@ -66,6 +69,7 @@ impl Discovered {
         }
         Self {
             what: what.into(),
+            distribution: None,
             runs,
             pods,
             endpoints,

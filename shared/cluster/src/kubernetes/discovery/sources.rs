@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use diagnosis::model::NodeObservation;
+use diagnosis::model::{Distribution, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
 use super::source::node_service::{carries_etcd, control_plane};
@@ -13,16 +13,16 @@ use super::{ApiObjects, Discovered, node_facts};
 type Finder = fn(&ApiObjects) -> Option<Discovered>;
 
 /// Every source, in the order in which they are asked; the last one always has an answer.
-pub const SOURCES: &[(&str, Finder)] = &[
-    ("rke2", rke2::find),
-    ("kubeadm", kubeadm::find),
-    ("openshift", openshift::find),
-    ("kops", kops::find),
-    ("talos", talos::find),
-    ("external", external::find),
-    ("node-role", node_service::find),
-    ("pods", other_pods::find),
-    ("none", none::find),
+pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
+    ("rke2", Some(Distribution::Rke2), rke2::find),
+    ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),
+    ("openshift", Some(Distribution::OpenShift), openshift::find),
+    ("kops", Some(Distribution::Kops), kops::find),
+    ("talos", Some(Distribution::Talos), talos::find),
+    ("external", None, external::find),
+    ("node-role", None, node_service::find),
+    ("pods", Some(Distribution::Operator), other_pods::find),
+    ("none", None, none::find),
 ];
 
 /// What was discovered.
@@ -42,8 +42,12 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     let is_of_nodes = |name: &str| matches!(name, "talos" | "node-role");
     let mut sources = SOURCES
         .iter()
-        .filter(|(name, _)| !objects.of_one_namespace || !is_of_nodes(name));
-    let (source, found) = sources.find_map(|(name, find)| Some((*name, find(objects)?)))?;
+        .filter(|(name, ..)| !objects.of_one_namespace || !is_of_nodes(name));
+    let (source, found) = sources.find_map(|(name, distribution, find)| {
+        let mut found = find(objects)?;
+        found.distribution = found.distribution.or(*distribution);
+        Some((*name, found))
+    })?;
     let nodes = carrying(objects, &found);
     Some(Discovery {
         source,

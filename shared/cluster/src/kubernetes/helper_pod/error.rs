@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Explain, Kind};
+use diagnosis::model::RefusalId;
 
 use crate::kubernetes::KubeError;
 
@@ -159,14 +160,14 @@ impl HelperPodError {
     }
 
     /// Id of the refusal that it is, where nothing was changed because of it.
-    pub fn refusal_id(&self) -> Option<&'static str> {
+    pub fn refusal_id(&self) -> Option<RefusalId> {
         match self {
-            Self::NoRight { .. } => Some("no-right"),
-            Self::NotAdmitted { .. } => Some("not-admitted"),
-            Self::AlwaysPull { .. } => Some("always-pull-images"),
-            Self::NoImage { .. } => Some("no-helper-image"),
+            Self::NoRight { .. } => Some(RefusalId::NoRight),
+            Self::NotAdmitted { .. } => Some(RefusalId::NotAdmitted),
+            Self::AlwaysPull { .. } => Some(RefusalId::AlwaysPullImages),
+            Self::NoImage { .. } => Some(RefusalId::NoHelperImage),
             Self::NotStarted { .. } | Self::NotSeen { .. } | Self::NoFolder { .. } => {
-                Some("helper-not-started")
+                Some(RefusalId::HelperNotStarted)
             }
             Self::Api(_)
             | Self::KubeletAway { .. }
@@ -287,10 +288,10 @@ mod tests {
             "pods is forbidden: User \"jane\" cannot create resource \"pods\" in API group \"\" in \
              the namespace \"kube-system\"",
         );
-        assert_eq!(rbac.refusal_id(), Some("no-right"));
+        assert_eq!(rbac.refusal_id(), Some(RefusalId::NoRight));
         let security =
             of("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
-        assert_eq!(security.refusal_id(), Some("not-admitted"));
+        assert_eq!(security.refusal_id(), Some(RefusalId::NotAdmitted));
         assert!(security.hint().unwrap().contains("enforce=privileged"));
         for policy in [
             "pods \"x\" is forbidden: PodSecurityPolicy: unable to admit pod: []",

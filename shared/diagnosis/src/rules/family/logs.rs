@@ -191,14 +191,14 @@ fn shown(member: &MemberView<'_>, log: &LogReading, found: &LogFinding) -> Findi
             .finding(member.subject(), found.cause.clone())
             .shown_by(place, &found.last.text);
         if rule.id != found.id {
-            finding.echoes.push(found.id.clone());
+            finding.echoes.push(found.into());
         }
         return finding;
     }
     let title =
         signature(found).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
     Finding {
-        id: found.id.clone(),
+        id: found.into(),
         severity: Severity::Degraded,
         subject: member.subject(),
         title: title.to_owned(),

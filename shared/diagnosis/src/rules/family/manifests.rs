@@ -3,7 +3,9 @@
 use base::shell::quote;
 use etcd_logs::shown_setting;
 
-use crate::model::{EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject};
+use crate::model::{
+    Distribution, EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject,
+};
 use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
 
 /// The kubelet's manifest folder, where it could be read on the node.
@@ -65,7 +67,8 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
         let of_well = member.is_some_and(|member| member.health.is_healthy());
         // kops has etcd-manager in the files that are named after etcd.
         let broken = broken(folder, &subject).into_iter();
-        let broken = broken.filter(|_| input.maker() != "kops");
+        let broken =
+            broken.filter(|_| input.observation.distribution() != Some(Distribution::Kops));
         let found = extra(input, folder, subject.clone()).into_iter();
         findings.extend(found.chain(broken).map(|finding| {
             let rank = if of_well { rank::OWN } else { finding.rank };

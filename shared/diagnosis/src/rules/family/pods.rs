@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{Finding, PodEvent, PodFacts, ProcessObservation, Severity};
+use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
 use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
 
 use super::process::source;
@@ -118,8 +118,8 @@ fn rejected(
     }
     let message = facts.message.as_deref().unwrap_or("no message");
     // RKE2's server runs the kubelet itself.
-    let unit = match input.maker() {
-        "rke2" => "rke2-server",
+    let unit = match input.observation.distribution() {
+        Some(Distribution::Rke2) => "rke2-server",
         _ => "kubelet",
     };
     let node = process.node.as_deref();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, ProcessKind, ProcessState, Severity, Subject};
-use crate::rules::commands::is_a_kubelets;
 use crate::rules::{Family, Rule, RuleInput, rank};
 
 use super::process;
@@ -65,7 +64,7 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
         let policy = seen.restart_policy.as_deref().unwrap_or("always");
         // A kubelet starts its containers itself, and a policy of their own would bring dead ones back.
         if seen.kind == ProcessKind::DockerContainer
-            && !is_a_kubelets(seen)
+            && !seen.is_kubelet_managed()
             && seen.state == ProcessState::Running
             && !matches!(policy, "always" | "unless-stopped")
         {

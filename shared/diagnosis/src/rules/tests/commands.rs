@@ -3,7 +3,7 @@
 //! Remedies as they are pasted: with the access in use, and right for whatever runs the member.
 
 use crate::model::{
-    EtcdPlace, Finding, KubernetesObservation, MemberObservation, Observation, Probe,
+    Distribution, EtcdPlace, Finding, KubernetesObservation, MemberObservation, Observation, Probe,
     ProbeErrorKind, ProcessKind, ProcessState, Via,
 };
 use crate::rules::Commands;
@@ -16,7 +16,7 @@ fn with_flags(flags: &[&str]) -> Observation {
 }
 
 /// Etcd in the pods of this maker.
-fn in_pods(observation: &mut Observation, source: &str) {
+fn in_pods(observation: &mut Observation, source: Distribution) {
     for member in &mut observation.members {
         let process = member.process.as_mut().unwrap();
         process.kind = ProcessKind::Pod;
@@ -24,9 +24,9 @@ fn in_pods(observation: &mut Observation, source: &str) {
     }
     observation.kubernetes = Some(KubernetesObservation {
         etcd: Some(EtcdPlace {
-            source: source.to_owned(),
-            what: "pods".to_owned(),
+            distribution: Some(source),
             static_pods: true,
+            ..EtcdPlace::default()
         }),
         ..KubernetesObservation::default()
     });
@@ -59,7 +59,7 @@ const OF_KUBE: &str =
 #[test]
 fn kubectl_speaks_to_the_cluster_in_use() {
     let mut observation = with_flags(KUBE);
-    in_pods(&mut observation, "kubeadm");
+    in_pods(&mut observation, Distribution::Kubeadm);
     let flags = &mut at(&mut observation, 2)
         .process
         .as_mut()
@@ -170,7 +170,7 @@ fn a_name_from_the_cluster_is_one_word_of_the_command() {
     assert!(command.starts_with(wanted), "{command}");
 }
 
-fn broken(source: &str) -> Finding {
+fn broken(source: Distribution) -> Finding {
     let mut observation = cluster(3);
     in_pods(&mut observation, source);
     crash_loop(
@@ -186,15 +186,21 @@ fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() 
         let mut commands = finding.remedy.commands.iter();
         commands.any(|command| command.contains("etcd-replace"))
     };
-    assert!(ours(&broken("kubeadm")));
+    assert!(ours(&broken(Distribution::Kubeadm)));
     for (source, words) in [
-        ("rke2", "the next start makes a new, empty cluster"),
-        ("openshift", "its procedure"),
-        ("pods", "volume claim"),
+        (
+            Distribution::Rke2,
+            "the next start makes a new, empty cluster",
+        ),
+        (Distribution::OpenShift, "its procedure"),
+        (Distribution::Operator, "volume claim"),
     ] {
         let finding = broken(source);
-        assert!(!ours(&finding), "{source}");
-        assert!(finding.remedy.text.contains(words), "{source}: {finding:?}");
+        assert!(!ours(&finding), "{source:?}");
+        assert!(
+            finding.remedy.text.contains(words),
+            "{source:?}: {finding:?}"
+        );
     }
 }
 
@@ -209,7 +215,7 @@ fn a_kubeadm_cluster_of_today_is_worked_on_from_the_node() {
         ),
     ] {
         let mut observation = cluster(3);
-        in_pods(&mut observation, "kubeadm");
+        in_pods(&mut observation, Distribution::Kubeadm);
         observation.kubernetes.as_mut().unwrap().version = Some(version.to_owned());
         crash_loop(
             at(&mut observation, 2),
@@ -282,7 +288,7 @@ fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
         .config
         .flags;
     flags.insert("data-dir".to_owned(), "/var/lib/etcd".to_owned());
-    in_pods(&mut observation, "kubeadm");
+    in_pods(&mut observation, Distribution::Kubeadm);
     let in_pod = [
         "mkdir -p -m 700 /s",
         "kubectl exec --namespace kube-system etcd-n2 -- etcdctl snapshot save /var/lib/etcd/a.db",

@@ -54,7 +54,7 @@ fn the_incident_is_one_finding_with_all_that_shows_it() {
     );
     for echo in ["member-refused", "process-restarting", "peer-unhealthy"] {
         assert!(
-            finding.echoes.contains(&echo.to_owned()),
+            finding.echoes.iter().any(|id| *id == echo),
             "{echo}: {:?}",
             finding.echoes
         );
@@ -157,7 +157,7 @@ fn a_held_database_is_told_by_the_log() {
     );
     let found = findings(observation);
     assert_eq!(found[0].id, "db-locked");
-    assert!(found[0].echoes.contains(&"member-no-answer".to_owned()));
+    assert!(found[0].echoes.iter().any(|id| *id == "member-no-answer"));
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn a_silent_member_is_not_blamed_for_its_complaints() {
     );
     let found = findings(observation);
     assert_eq!(found[0].id, "member-unreachable");
-    assert!(found[0].echoes.contains(&"peer-unhealthy".to_owned()));
+    assert!(found[0].echoes.iter().any(|id| *id == "peer-unhealthy"));
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn a_start_that_does_not_fit_its_entry_explains_why_that_never_started() {
     member.label = "https://10.0.0.3:2380".to_owned();
     let found = findings(observation);
     assert_eq!(found[0].id, "peerurl-nomatch");
-    assert!(found[0].echoes.contains(&"member-unstarted".to_owned()));
+    assert!(found[0].echoes.iter().any(|id| *id == "member-unstarted"));
 }
 
 #[test]
@@ -373,7 +373,7 @@ fn a_member_that_waits_for_its_disk_is_not_explained_by_foreign_files() {
     let found = findings(observation);
     assert_eq!(found[0].id, "disk-slow", "{found:?}");
     assert!(
-        found[0].echoes.contains(&"data-junk".to_owned()),
+        found[0].echoes.iter().any(|id| *id == "data-junk"),
         "{found:?}"
     );
 }

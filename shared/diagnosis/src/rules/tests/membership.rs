@@ -163,7 +163,7 @@ fn learners() {
         let findings = findings(observation);
         let finding = findings
             .iter()
-            .find(|f| f.id.starts_with("learner"))
+            .find(|f| f.id.as_str().starts_with("learner"))
             .unwrap();
         assert_eq!(
             (finding.id.as_str(), finding.severity),
@@ -271,5 +271,5 @@ fn an_api_server_that_is_down_is_an_echo_of_a_lost_quorum() {
     isolate(at(&mut observation, 1));
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "quorum-lost");
-    assert!(finding.echoes.contains(&"api-server-down".to_owned()));
+    assert!(finding.echoes.iter().any(|id| *id == "api-server-down"));
 }

@@ -3,9 +3,9 @@
 //! What only pods and their manifests can suffer from.
 
 use crate::model::{
-    EtcdPlace, KubernetesObservation, ManifestFile, ManifestFolder, MemberObservation,
-    NodeObservation, Observation, PodEvent, PodFacts, ProbeErrorKind, ProcessKind, ProcessState,
-    Severity, Termination,
+    Distribution, EtcdPlace, KubernetesObservation, ManifestFile, ManifestFolder,
+    MemberObservation, NodeObservation, Observation, PodEvent, PodFacts, ProbeErrorKind,
+    ProcessKind, ProcessState, Severity, Termination,
 };
 
 use crate::testing::{at, cluster, findings, silence, top};
@@ -33,6 +33,7 @@ fn in_pods() -> Observation {
         reachable: Some(Ok(())),
         etcd: Some(EtcdPlace {
             source: "kubeadm".to_owned(),
+            distribution: Some(Distribution::Kubeadm),
             what: "static pods made by kubeadm".to_owned(),
             static_pods: true,
         }),

@@ -3,10 +3,11 @@
 //! The folder of `--aside-dir`, and whether the data can go there: found out before the member is
 //! removed.
 
+use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::{Places, names};
-use crate::world::{AsideView, Obstacle};
+use crate::node_view::{AsideView, Obstacle};
 
 /// Beside the data itself there has to be room for folders and for what a file system needs.
 const MARGIN: u64 = 16_000_000;
@@ -163,7 +164,7 @@ pub(super) fn judge(
         .map(|(what, remedy)| unfit(place, &aside.on_node, &what, remedy));
     let odd = entries.iter().find_map(|stat| uncopyable(stat));
     let odd = odd.map(|what| Obstacle {
-        refusal: "data-not-copyable".to_owned(),
+        refusal: RefusalId::DataNotCopyable,
         sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
         remedy: "see what it is and take it out of the data folder, or leave `--aside-dir` out: \
                  renamed beside itself the data stays as it is"
@@ -175,7 +176,7 @@ pub(super) fn judge(
 /// The folder cannot take the data.
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     Obstacle {
-        refusal: "aside-dir".to_owned(),
+        refusal: RefusalId::AsideDir,
         sentence: format!("{place}: \"{folder}\", the folder of `--aside-dir`, {what}"),
         remedy: remedy.to_owned(),
     }
@@ -225,7 +226,7 @@ mod tests {
         r#"{"did":"entry","path":"/d/member.old","kind":"symlink","device":1}"#,
     );
 
-    fn judged(more: &str, answers: &str, folder: &str) -> (AsideView, Vec<(String, String)>) {
+    fn judged(more: &str, answers: &str, folder: &str) -> (AsideView, Vec<(RefusalId, String)>) {
         let aside = AsideDir {
             path: "/there".to_owned(),
             on_node: folder.to_owned(),
@@ -268,7 +269,7 @@ mod tests {
             let [(id, sentence)] = &found[..] else {
                 panic!("{reason}: {found:?}");
             };
-            assert_eq!(id, "aside-dir");
+            assert_eq!(*id, RefusalId::AsideDir);
             assert!(sentence.contains(reason), "{sentence}");
         };
         let good = answers(2, 90_000_000);
@@ -295,7 +296,7 @@ mod tests {
             let entry = format!(r#"{{"did":"entry","path":"/d/member/x",{facts}}}"#);
             let (_, found) = judged(&entry, &good, "/mnt/b");
             assert_eq!(found.len(), 1, "{found:?}");
-            assert_eq!(found[0].0, "data-not-copyable");
+            assert_eq!(found[0].0, RefusalId::DataNotCopyable);
             assert!(found[0].1.contains(reason), "{found:?}");
         }
     }

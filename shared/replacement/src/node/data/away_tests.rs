@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
+use diagnosis::model::RefusalId;
 use futures_util::future::LocalBoxFuture;
 use node_helper::Outcome;
 
@@ -258,7 +259,7 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
     let [obstacle] = &seen.obstacles[..] else {
         panic!("{:?}", seen.obstacles);
     };
-    assert_eq!(obstacle.refusal, "aside-dir");
+    assert_eq!(obstacle.refusal, RefusalId::AsideDir);
     assert!(
         obstacle.sentence.contains("same file system"),
         "{obstacle:?}"

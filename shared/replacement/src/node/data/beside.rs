@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::RefusalId;
 use node_helper::Outcome;
 
 use super::{Places, names};
 use crate::node::hands::{HelperHands, check};
 use crate::node::{NodeError, RunRecord};
+use crate::node_view::LockHolder;
 use crate::refusals::Refusal;
-use crate::world::LockHolder;
 
 /// Writes the lock file beside the data.
 ///
@@ -30,19 +31,17 @@ pub async fn write_lock(
         let written = write(hands, places, names::LOCK_FILE, &content, false).await;
         return written.map(drop);
     }
-    Err(NodeError::Refused(Box::new(Refusal {
-        id: "another-replace".to_owned(),
-        ..Refusal::new(
-            format!(
-                "{} has the lock file of a replacement begun by {} at {} (run {})",
-                hands.place(),
-                theirs.who,
-                theirs.since,
-                theirs.run
-            ),
-            "let that one finish, or resume it",
-        )
-    })))
+    Err(NodeError::Refused(Box::new(Refusal::new(
+        RefusalId::AnotherReplace,
+        format!(
+            "{} has the lock file of a replacement begun by {} at {} (run {})",
+            hands.place(),
+            theirs.who,
+            theirs.since,
+            theirs.run
+        ),
+        "let that one finish, or resume it",
+    ))))
 }
 
 /// Who wrote a lock file; one that cannot be read is still a lock.

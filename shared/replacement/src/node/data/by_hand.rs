@@ -3,7 +3,7 @@
 use base::shell::quote;
 
 use super::names;
-use crate::world::DataView;
+use crate::node_view::DataView;
 
 /// What an operator would type on the node to set the data aside.
 pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {

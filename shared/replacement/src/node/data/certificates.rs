@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::Places;
-use crate::world::OwnCertificate;
+use crate::node_view::OwnCertificate;
 
 /// The settings that name what etcd shows to others; keys are never read.
 const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
@@ -26,11 +26,13 @@ pub(super) fn found(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {
     let read = |(setting, path): &(String, String)| {
         let text = node_helper::read_content(lines, path)?;
         // The first one is etcd's own, the rest lead to the CA.
-        let own = CertificateDer::pem_slice_iter(&text).next()?.ok()?;
+        let chain = CertificateDer::pem_slice_iter(&text).map_while(Result::ok);
+        let chain: Vec<_> = chain.map(|der| der.to_vec()).collect();
         Some(OwnCertificate {
             setting: setting.clone(),
             path: path.clone(),
-            facts: certificate_facts(&own).ok()?,
+            facts: certificate_facts(chain.first()?).ok()?,
+            chain,
         })
     };
     places.certificates.iter().filter_map(read).collect()

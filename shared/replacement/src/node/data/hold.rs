@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 
 use super::Places;
@@ -44,16 +45,14 @@ async fn take(hands: &dyn HelperHands, database: &str) -> Result<(), NodeError> 
             ..
         }) => {
             hands.end_holder().await?;
-            Err(NodeError::Refused(Box::new(Refusal {
-                id: "data-in-use".to_owned(),
-                ..Refusal::new(
-                    format!(
-                        "another process holds the database \"{database}\" of {}",
-                        hands.place()
-                    ),
-                    "find it on the node with `fuser` or `lsof` on that file and end it; then look again, the member may need no replacement",
-                )
-            })))
+            Err(NodeError::Refused(Box::new(Refusal::new(
+                RefusalId::DataInUse,
+                format!(
+                    "another process holds the database \"{database}\" of {}",
+                    hands.place()
+                ),
+                "find it on the node with `fuser` or `lsof` on that file and end it; then look again, the member may need no replacement",
+            ))))
         }
         _ => {
             let failed = check(hands.place(), said);

@@ -9,7 +9,7 @@
 use diagnosis::model::{ClusterId, MemberId};
 use prost::Message as _;
 
-use crate::world::WalIdentity;
+use crate::node_view::WalIdentity;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Record {

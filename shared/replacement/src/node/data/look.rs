@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::{Places, aside_dir, beside, certificates, identity, names};
 use crate::node::hands::HelperHands;
 use crate::node::{NodeError, RunRecord};
-use crate::world::{DataView, LockHolder, Obstacle};
+use crate::node_view::{DataView, LockHolder, Obstacle};
 
 /// What was seen beside the data besides the data itself.
 #[derive(Clone, Debug, Default)]
@@ -180,7 +181,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
                 seen.view.total_bytes = *total_bytes;
                 if *read_only {
                     seen.obstacles.push(Obstacle {
-                        refusal: "data-not-writable".to_owned(),
+                        refusal: RefusalId::DataNotWritable,
                         sentence: format!("{place}: the file system of its data is mounted read-only"),
                         remedy: "mount it writable (and see why it is not: a file system with errors turns itself read-only)".to_owned(),
                     });
@@ -221,7 +222,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
 /// the new member would find what is on it.
 pub fn mount_inside(place: &str, path: &str) -> Obstacle {
     Obstacle {
-        refusal: "data-mount-point".to_owned(),
+        refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: another file system is mounted inside \"{path}\""),
         remedy: "mount the folder above it instead, or give the write-ahead log a `--wal-dir` of its own outside the data folder".to_owned(),
     }
@@ -230,7 +231,7 @@ pub fn mount_inside(place: &str, path: &str) -> Obstacle {
 /// What has to be renamed is a mount point.
 pub fn mount_point(place: &str, path: &str) -> Obstacle {
     Obstacle {
-        refusal: "data-mount-point".to_owned(),
+        refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
         remedy:
             "mount the folder above it instead, or move its content by hand while etcd is stopped"
@@ -242,19 +243,19 @@ fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> O
     let why = std::io::Error::from_raw_os_error(errno);
     let (refusal, sentence) = if command == "probe" {
         (
-            "data-not-writable",
+            RefusalId::DataNotWritable,
             format!(
                 "{place}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
             ),
         )
     } else {
         (
-            "helper-failed",
+            RefusalId::HelperFailed,
             format!("{place}: {command} of \"{path}\" fails: {why}"),
         )
     };
     Obstacle {
-        refusal: refusal.to_owned(),
+        refusal,
         sentence,
         remedy: if errno == 28 {
             "make room there, or let the old data go to another disk with `--aside-dir FOLDER`"
@@ -278,13 +279,13 @@ fn stat_obstacle(
         .unwrap_or_else(|| !is_data_dir && device_above.is_some_and(|above| above != stat.device));
     match stat.kind {
         Kind::Symlink => Some(Obstacle {
-            refusal: "data-symlink".to_owned(),
+            refusal: RefusalId::DataSymlink,
             sentence: format!("{place}: \"{}\" is a symbolic link", stat.path),
             remedy: "name the folder that it points to instead, in `--data-dir` or in the mount"
                 .to_owned(),
         }),
         Kind::File | Kind::Other => Some(Obstacle {
-            refusal: "helper-failed".to_owned(),
+            refusal: RefusalId::HelperFailed,
             sentence: format!("{place}: \"{}\" is not a folder", stat.path),
             remedy: "see what it is on the node".to_owned(),
         }),
@@ -315,8 +316,8 @@ mod tests {
         ))
         .unwrap();
         let seen = interpret(&lines, &places, "here");
-        let ids: Vec<_> = seen.obstacles.iter().map(|o| o.refusal.as_str()).collect();
-        assert_eq!(ids, ["data-symlink", "data-not-writable"]);
+        let ids: Vec<_> = seen.obstacles.iter().map(|o| o.refusal).collect();
+        assert_eq!(ids, [RefusalId::DataSymlink, RefusalId::DataNotWritable]);
         assert_eq!(seen.view.set_aside, ["/d/member.before-20261122T101530Z"]);
         assert_eq!(seen.view.free_bytes, 5);
     }

@@ -15,7 +15,7 @@ use super::{definition, live, mounts, names, script};
 use crate::node::data::{self, Seen};
 use crate::node::words;
 use crate::node::{Leftover, LeftoverKind, NewStart, NodeError, RunRecord, Saved, Watch};
-use crate::world::LockHolder;
+use crate::node_view::LockHolder;
 
 /// How long a container may take to be gone after its kill.
 const STOP_DEADLINE: Duration = Duration::from_secs(120);

@@ -4,10 +4,12 @@ use futures_util::future::LocalBoxFuture;
 
 use super::node::DockerNode;
 use super::script;
-use crate::node::{Leftover, NewStart, NodeAccess, NodeError, NodeStep, RunRecord, Saved, Watch};
-use crate::world::{LockHolder, NodeView};
+use crate::node::{
+    Leftover, MemberManager, NewStart, NodeError, NodeStep, RunRecord, Saved, Watch,
+};
+use crate::node_view::{LockHolder, NodeView};
 
-impl NodeAccess for DockerNode {
+impl MemberManager for DockerNode {
     fn place(&self) -> String {
         self.name()
     }

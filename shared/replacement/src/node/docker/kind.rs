@@ -5,12 +5,12 @@ use std::time::Duration;
 use base::error::ShownError;
 use cluster::access::{self, Settings};
 use containers::docker::{Engine, EngineOptions, Environment, resolve};
-use diagnosis::model::{ProcessKind, ProcessObservation};
+use diagnosis::model::{ProcessKind, ProcessObservation, RefusalId};
 use futures_util::future::LocalBoxFuture;
 
 use super::names;
 use super::node::DockerNode;
-use crate::node::{NodeAccess, NodeKind, Opening};
+use crate::node::{MemberManager, NodeKind, Opening};
 use crate::refusals::Refusal;
 
 /// A call of an engine that takes longer is stuck.
@@ -30,7 +30,7 @@ impl NodeKind for Docker {
     fn open<'a>(
         &'a self,
         opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn NodeAccess>, ShownError>> {
+    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>> {
         Box::pin(async move {
             let process = opening
                 .process
@@ -39,7 +39,7 @@ impl NodeKind for Docker {
             // A container that an earlier run set aside stands for the name that it had.
             let container = names::base(&process.name);
             let node = DockerNode::new(engine, container, opening);
-            Ok(Box::new(node) as Box<dyn NodeAccess>)
+            Ok(Box::new(node) as Box<dyn MemberManager>)
         })
     }
 
@@ -64,13 +64,11 @@ impl NodeKind for Docker {
              is gone, its settings are gone with it: remove the member and let the distribution join it again \
              (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray)"
         };
-        let refusal = Refusal {
-            id: "process-absent".to_owned(),
-            ..Refusal::new(
-                format!("there is no etcd container for \"{named}\": {empty}"),
-                remedy,
-            )
-        };
+        let refusal = Refusal::new(
+            RefusalId::ProcessAbsent,
+            format!("there is no etcd container for \"{named}\": {empty}"),
+            remedy,
+        );
         Some(refusal.with(opening.removal().filter(|_| is_current)))
     }
 }

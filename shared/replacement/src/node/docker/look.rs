@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::access::process_from_inspect;
-use diagnosis::model::{EtcdConfig, Version};
+use diagnosis::model::{EtcdConfig, RefusalId, Version};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use crate::node::data::{self, Places, Seen};
 use crate::node::last_words::{fatal_words, last_words};
 use crate::node::runtime::{restarted_lately, runtime, runtime_text};
 use crate::node::words::forbidden;
-use crate::world::{DataView, NodeView, Obstacle, RuntimeState};
+use crate::node_view::{DataView, NodeView, Obstacle, RuntimeState};
 
 /// Lines of the log that are looked through for last words.
 const LOG_LINES: u32 = 600;
@@ -118,7 +118,7 @@ impl DockerNode {
             .find(|mount| mount.kind != "bind" && mount.kind != "volume")
         {
             seen.obstacles.push(Obstacle {
-                refusal: "data-mount-point".to_owned(),
+                refusal: RefusalId::DataMountPoint,
                 sentence: format!(
                     "{}: its data lies on a mount of type {}, which does not outlive a stop",
                     self.name(),
@@ -129,7 +129,7 @@ impl DockerNode {
         } else {
             match self.program().await {
                 Err(why) => seen.obstacles.push(Obstacle {
-                    refusal: "no-helper".to_owned(),
+                    refusal: RefusalId::NoHelper,
                     sentence: why,
                     remedy: "give one for that architecture with `--helper-binary FILE`".to_owned(),
                 }),
@@ -142,7 +142,7 @@ impl DockerNode {
                     match self.look_without_aside(places, look).await {
                         Ok(looked) => seen = looked,
                         Err(error) => seen.obstacles.push(Obstacle {
-                            refusal: "helper-failed".to_owned(),
+                            refusal: RefusalId::HelperFailed,
                             sentence: error.to_string(),
                             remedy: "see what the engine says of it, and whether the folders that the container mounts are there".to_owned(),
                         }),
@@ -160,7 +160,7 @@ impl DockerNode {
             let mut renamed = places.to_set_aside().into_iter();
             let is_told = |seen: &data::Seen| {
                 let mut obstacles = seen.obstacles.iter();
-                obstacles.any(|obstacle| obstacle.refusal == "data-mount-point")
+                obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
             };
             if let Some(path) = renamed.find(|path| all.iter().any(|mount| mount.is_at(path)))
                 && !is_told(&seen)

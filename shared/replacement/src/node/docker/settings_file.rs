@@ -4,13 +4,13 @@
 
 use cluster::access::parse_config_file;
 use containers::docker::EntryKind;
-use diagnosis::model::EtcdConfig;
+use diagnosis::model::{EtcdConfig, RefusalId};
 use serde_json::{Value, json};
 
 use super::mounts;
 use super::node::{DockerNode, Template};
 use crate::node::{NewStart, NodeError, data, settings_text};
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 /// More than anybody's settings are.
 const LIMIT_BYTES: u64 = 1 << 20;
@@ -120,7 +120,7 @@ pub(super) fn obstacle(
     place: &str,
 ) -> Option<Obstacle> {
     let found = |why: String, remedy: &str| Obstacle {
-        refusal: "config-file".to_owned(),
+        refusal: RefusalId::ConfigFile,
         sentence: format!("{place}: its settings stand in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };

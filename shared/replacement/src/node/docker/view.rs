@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::RefusalId;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::containers::Containers;
-use crate::world::{NodeWords, Obstacle};
+use crate::node_view::{NodeWords, Obstacle};
 
 /// How a person does things to a container.
 pub fn words(container: &str) -> NodeWords {
@@ -34,9 +35,9 @@ pub fn restart(inspect: &Value) -> String {
 /// What the containers themselves forbid.
 pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     let mut found = Vec::new();
-    let mut add = |refusal: &str, sentence: String, remedy: &str| {
+    let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
         found.push(Obstacle {
-            refusal: refusal.to_owned(),
+            refusal,
             sentence,
             remedy: remedy.to_owned(),
         });
@@ -46,7 +47,7 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     };
     if template["HostConfig"]["AutoRemove"].as_bool() == Some(true) {
         add(
-            "auto-remove",
+            RefusalId::AutoRemove,
             format!("{place} was made with `--rm`: stopping it would delete it"),
             "make it again without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
         );
@@ -54,34 +55,34 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     let label = |name: &str| template["Config"]["Labels"][name].as_str();
     if let Some(service) = label("com.docker.swarm.service.name") {
         add(
-            "not-ours-to-change",
+            RefusalId::NotOursToChange,
             format!("{place} is a task of the Swarm service \"{service}\""),
             "Swarm makes its tasks again by itself: remove the member, clear its volume, add it anew, and give the service the new settings with `docker service update`",
         );
     }
     if let Some(project) = label("com.docker.compose.project") {
         add(
-            "compose-project",
+            RefusalId::ComposeProject,
             format!("{place} is of the compose project \"{project}\""),
             "go on all the same, and afterwards take the old container away with `kubectl etcd-replace cleanup` before the next `docker compose` command",
         );
     } else if is_held(template, Timestamp::now()) {
         add(
-            "held-by-a-service",
+            RefusalId::HeldByAService,
             format!("{place} was made to run in the foreground, as a service of systemd does it"),
             "stop that service on the node (`systemctl stop etcd` on kubespray's), wait half a minute, and start it again after the replacement; where there is none, go on all the same",
         );
     }
     if !containers.referring.is_empty() {
         add(
-            "referring-containers",
+            RefusalId::ReferringContainers,
             format!("{place} is used by {}", containers.referring.join(", ")),
             "stop them, and make them again after the replacement",
         );
     }
     if let Err(error) = super::definition::editable(template) {
         add(
-            "config-file",
+            RefusalId::ConfigFile,
             format!("{place}: {error}"),
             "make it again with etcd's flags as words of their own first (docker-inspect-run prints the command)",
         );

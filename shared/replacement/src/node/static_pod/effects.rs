@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 use serde_json::json;
 
@@ -14,7 +15,7 @@ use crate::node::data::{self, Places};
 use crate::node::hands::check;
 use crate::node::words::is_new;
 use crate::node::{Leftover, LeftoverKind, NewStart, NodeError, RunRecord, Saved, Watch};
-use crate::world::LockHolder;
+use crate::node_view::LockHolder;
 
 /// A kubelet looks at once, or every 20 s where it cannot watch the folder; the pod has 30 s to end.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
@@ -65,7 +66,7 @@ impl StaticPodNode {
         self.forget();
         if let Some((file, manifest)) = manifests.of_kubelet.first() {
             if let Some(obstacle) = manifests.obstacles.first() {
-                let (id, why) = (&obstacle.refusal, obstacle.sentence.clone());
+                let (id, why) = (obstacle.refusal, obstacle.sentence.clone());
                 return Err(Self::refused(id, why, &obstacle.remedy));
             }
             let planned = self.cache.borrow().planned.clone();
@@ -82,7 +83,7 @@ impl StaticPodNode {
 
     fn edited(&self, file: &str) -> NodeError {
         Self::refused(
-            "manifest-edited",
+            RefusalId::ManifestEdited,
             format!(
                 "{}: somebody has changed \"{}\" since the plan was made",
                 self.name(),
@@ -114,7 +115,7 @@ impl StaticPodNode {
             tokio::time::sleep(PAUSE).await;
         }
         Err(Self::refused(
-            "kubelet-silent",
+            RefusalId::KubeletSilent,
             format!(
                 "{} is still there {} s after its manifest was taken out of {}",
                 self.name(),

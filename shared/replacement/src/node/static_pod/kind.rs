@@ -10,7 +10,7 @@ use cluster::access::kubernetes_selection;
 use cluster::etcd::Endpoint;
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{patiently, remove_ended};
-use diagnosis::model::{AlarmKind, NodeObservation};
+use diagnosis::model::{AlarmKind, Distribution, NodeObservation, RefusalId};
 use diagnosis::rules::Commands;
 use futures_util::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
@@ -21,8 +21,7 @@ use super::node::StaticPodNode;
 use super::pod_hands::PodHands;
 use super::pod_watch::MirrorPod;
 use super::{local, names, pod_hands};
-use crate::node::not_ours::is_a_kubelets;
-use crate::node::{NodeAccess, NodeError, NodeKind, Opening};
+use crate::node::{MemberManager, NodeError, NodeKind, Opening};
 use crate::patience::Patience;
 use crate::refusals::Refusal;
 
@@ -41,18 +40,21 @@ impl NodeKind for StaticPod {
         }
         let kubernetes = opening.observation.kubernetes.as_ref();
         let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
-        place.is_some_and(|place| place.source == "kubeadm" && place.static_pods)
-            && opening.process.is_none_or(is_a_kubelets)
+        place.is_some_and(|place| {
+            place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+        }) && opening
+            .process
+            .is_none_or(|process| process.is_kubelet_managed())
             && node_of(opening).is_some()
     }
 
     fn open<'a>(
         &'a self,
         opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn NodeAccess>, ShownError>> {
+    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>> {
         Box::pin(async move {
             if local::is_meant(opening) {
-                return Ok(Box::new(local::open(opening)?) as Box<dyn NodeAccess>);
+                return Ok(Box::new(local::open(opening)?) as Box<dyn MemberManager>);
             }
             let node =
                 node_of(opening).ok_or_else(|| ShownError::failed("there is no node to open"))?;
@@ -67,7 +69,7 @@ impl NodeKind for StaticPod {
                 .hinted("somebody has changed its current context: name the one that you mean with `--context`"));
             }
             let opened = open(opening, node, Arc::new(target)).await?;
-            Ok(Box::new(opened) as Box<dyn NodeAccess>)
+            Ok(Box::new(opened) as Box<dyn MemberManager>)
         })
     }
 }
@@ -99,13 +101,11 @@ fn no_writes(opening: &Opening<'_>) -> Option<Refusal> {
     let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
     alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
     let refusal = Refusal::new(
+        RefusalId::Nospace,
         "etcd takes no writes while a NOSPACE alarm stands, so that nothing can be done on a node through the API",
         "compact, defragment and disarm first, as etcd-health says, or work on the node itself with `--via local`",
     );
-    Some(Refusal {
-        id: "nospace".to_owned(),
-        ..refusal.with([Commands(opening.observation).health_command()])
-    })
+    Some(refusal.with([Commands(opening.observation).health_command()]))
 }
 
 /// The node's status, where it is ready. A kubelet that has just been started says for some seconds that it is
@@ -217,20 +217,18 @@ fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
              {node}`, and join a new one with `kubeadm join --control-plane`"
         )
     });
-    Refusal {
-        id: "node-not-ready".to_owned(),
-        ..Refusal::new(
-            format!(
-                "node {node} is not ready{why}; its etcd may still run, and nothing can be done \
+    Refusal::new(
+        RefusalId::NodeNotReady,
+        format!(
+            "node {node} is not ready{why}; its etcd may still run, and nothing can be done \
                  there through the API"
-            ),
-            format!(
-                "see on the node whether its kubelet runs (`systemctl status kubelet`). Where it does, \
+        ),
+        format!(
+            "see on the node whether its kubelet runs (`systemctl status kubelet`). Where it does, \
                  work on the node itself with `--via local`: as kubeadm sets it up from 1.33 on, it speaks \
                  to the API server of its own node, which is down with the etcd there. Where it does not, \
                  bring it back first{}",
-                gone.unwrap_or_default()
-            ),
-        )
-    }
+            gone.unwrap_or_default()
+        ),
+    )
 }

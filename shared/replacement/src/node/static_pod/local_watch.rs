@@ -3,7 +3,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::kubernetes::EtcdPod;
-use diagnosis::model::{EtcdConfig, ProcessState};
+use diagnosis::model::{EtcdConfig, ProcessState, RefusalId};
 use futures_util::future::LocalBoxFuture;
 use jiff::Timestamp;
 
@@ -13,7 +13,7 @@ use super::names;
 use super::own_api_server::ApiServers;
 use super::pod_watch::PodWatch;
 use crate::node::NodeError;
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 /// Where the kubelet keeps the logs of pods, whatever the runtime.
 const LOGS: &str = "/var/log/pods";
@@ -170,7 +170,7 @@ impl PodWatch for LocalPod {
     /// A kubelet needs no API server for what its folder holds.
     fn obstacle<'a>(&'a self, _: &'a ApiServers) -> LocalBoxFuture<'a, Option<Obstacle>> {
         let obstacle = (!kubelet_runs()).then(|| Obstacle {
-            refusal: "node-not-ready".to_owned(),
+            refusal: RefusalId::NodeNotReady,
             sentence: "no kubelet runs on this machine".to_owned(),
             remedy: "bring it back first (`systemctl status kubelet`): without it nothing ends the etcd \
                      pod, and nothing would start the new one"

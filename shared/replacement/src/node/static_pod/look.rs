@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::kubernetes::EtcdPod;
-use diagnosis::model::{EtcdConfig, ProcessState, Version};
+use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
 use jiff::Timestamp;
 
 use super::changed::changed;
@@ -14,7 +14,7 @@ use crate::node::last_words::{fatal_words, last_words};
 use crate::node::runtime::{restarted_lately, runtime, runtime_text};
 use crate::node::words::forbidden;
 use crate::node::{NewStart, NodeError};
-use crate::world::{DataView, NodeView, NodeWords, Obstacle, RuntimeState};
+use crate::node_view::{DataView, NodeView, NodeWords, Obstacle, RuntimeState};
 
 /// Lines that hold the end of the run before the one that began a moment ago.
 const TWO_RUNS_LINES: u32 = 1000;
@@ -68,7 +68,7 @@ impl StaticPodNode {
                 view.data.locked_by_us = manifests.is_held;
             }
             Err(error) => view.obstacles.push(Obstacle {
-                refusal: "data-mount-point".to_owned(),
+                refusal: RefusalId::DataMountPoint,
                 sentence: format!("{}: {error}", view.place),
                 remedy: "give it a hostPath folder of the node first".to_owned(),
             }),
@@ -175,7 +175,7 @@ fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
         )
     };
     Some(Obstacle {
-        refusal: "config-file".to_owned(),
+        refusal: RefusalId::ConfigFile,
         sentence,
         remedy: remedy.to_owned(),
     })
@@ -224,10 +224,10 @@ mod tests {
         };
         assert_eq!(of("[etcd, --name=a]"), None);
         let (id, sentence) = of("[etcd, --config-file=/etc/etcd.yml]").unwrap();
-        assert_eq!(id, "config-file");
+        assert_eq!(id, RefusalId::ConfigFile);
         assert!(sentence.contains("\"/etc/etcd.yml\""), "{sentence}");
         let (id, sentence) = of("[sh, -c, exec etcd --name=a]").unwrap();
-        assert_eq!(id, "config-file");
+        assert_eq!(id, RefusalId::ConfigFile);
         assert!(sentence.contains("a shell command"), "{sentence}");
     }
 }

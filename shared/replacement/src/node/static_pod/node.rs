@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use diagnosis::model::Version;
+use diagnosis::model::{RefusalId, Version};
 
 use super::manifest::{Manifest, OnNode};
 use super::pod_watch::PodWatch;
@@ -63,11 +63,8 @@ impl StaticPodNode {
     }
 
     /// A refusal that only the doing finds.
-    pub(super) fn refused(id: &str, sentence: String, remedy: &str) -> NodeError {
-        NodeError::Refused(Box::new(Refusal {
-            id: id.to_owned(),
-            ..Refusal::new(sentence, remedy)
-        }))
+    pub(super) fn refused(id: RefusalId, sentence: String, remedy: &str) -> NodeError {
+        NodeError::Refused(Box::new(Refusal::new(id, sentence, remedy)))
     }
 
     /// Forgets what was seen of the data: something was done to it.

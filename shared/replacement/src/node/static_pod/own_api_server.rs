@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use cli::system::machine_name;
 use cluster::kubernetes::pod_from_yaml;
-use diagnosis::model::{EtcdConfig, NodeObservation};
+use diagnosis::model::{EtcdConfig, NodeObservation, RefusalId};
 use kube::config::Kubeconfig;
 use url::Url;
 
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 /// Roles of nodes with an API server; the older name went with Kubernetes 1.24.
 const CONTROL_PLANE: [&str; 2] = ["control-plane", "master"];
@@ -198,7 +198,7 @@ fn in_hosts(hosts: &str, name: &str) -> Vec<IpAddr> {
 fn by_kubelet(server: &str, target: &NodeObservation) -> Obstacle {
     let name = &target.name;
     Obstacle {
-        refusal: "own-api-server".to_owned(),
+        refusal: RefusalId::OwnApiServer,
         sentence: format!(
             "the kubelet of node {name} speaks to {server}, the API server on that node itself, which \
              stops answering together with the etcd there: nothing could then be done on that node \
@@ -239,7 +239,7 @@ fn by_kubeconfig(
         )
     };
     Obstacle {
-        refusal: "own-api-server".to_owned(),
+        refusal: RefusalId::OwnApiServer,
         sentence: format!(
             "the kubeconfig names {server}, the API server on node {} itself, which stops answering \
              together with the etcd there",
@@ -321,7 +321,7 @@ mod tests {
         };
         let usual = ApiServers::default();
         let own = of("https://10.0.0.2:6443", &usual).await.unwrap();
-        assert_eq!(own.refusal, "own-api-server");
+        assert_eq!(own.refusal, RefusalId::OwnApiServer);
         let others = "https://10.0.0.1:6443 (cp1), https://10.0.0.3:6443 (cp3)";
         assert!(own.remedy.contains(others), "{}", own.remedy);
         assert!(own.remedy.contains("--via local"), "{}", own.remedy);
@@ -336,7 +336,7 @@ mod tests {
             ..ApiServers::default()
         };
         let refused = of("https://10.0.0.1:6443", &local).await.unwrap();
-        assert_eq!(refused.refusal, "own-api-server");
+        assert_eq!(refused.refusal, RefusalId::OwnApiServer);
         assert!(refused.sentence.contains("the kubelet of node cp2"));
         assert!(refused.remedy.contains("--via local"), "{}", refused.remedy);
         assert!(!refused.remedy.contains("point the kubeconfig"));

@@ -221,10 +221,11 @@ fn only_looks(words: &[&str]) -> bool {
 impl From<HelperPodError> for NodeError {
     fn from(error: HelperPodError) -> Self {
         match error.refusal_id() {
-            Some(id) => Self::Refused(Box::new(Refusal {
-                id: id.to_owned(),
-                ..Refusal::new(error.to_string(), error.hint().unwrap_or_default())
-            })),
+            Some(id) => Self::Refused(Box::new(Refusal::new(
+                id,
+                error.to_string(),
+                error.hint().unwrap_or_default(),
+            ))),
             None => Self::Access(Box::new(ShownError::from(error))),
         }
     }

@@ -15,7 +15,7 @@ use kube::Api;
 
 use super::own_api_server::{self, ApiServers};
 use crate::node::NodeError;
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::kubernetes::pod_from_yaml;
+use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 
 use super::manifest::Manifest;
@@ -8,7 +9,7 @@ use super::own_api_server::{ApiServers, OwnApiServer, server_in};
 use super::{holders, names};
 use crate::node::NodeError;
 use crate::node::hands::{HelperHands, check};
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 /// Longer files are no manifests of etcd.
 const MOST_BYTES: u64 = 1 << 18;
@@ -198,7 +199,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
         .collect();
     if !extra.is_empty() {
         found.obstacles.push(Obstacle {
-            refusal: "extra-manifest".to_owned(),
+            refusal: RefusalId::ExtraManifest,
             sentence: format!(
                 "{place}: beside its manifest the kubelet's folder holds {}",
                 extra.join(" and ")
@@ -218,7 +219,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
 /// Somebody put a manifest into the folder while the tool kept the member from running.
 pub fn put_back(place: &str) -> Obstacle {
     Obstacle {
-        refusal: "manifest-edited".to_owned(),
+        refusal: RefusalId::ManifestEdited,
         sentence: format!(
             "{place}: somebody has put a manifest into {} while \"{}\" is kept from running",
             names::FOLDER,
@@ -233,7 +234,7 @@ pub fn put_back(place: &str) -> Obstacle {
 /// and the file behind it may lie where nothing of it can be seen from here.
 fn linked(place: &str, path: &str) -> Obstacle {
     Obstacle {
-        refusal: "manifest-folder".to_owned(),
+        refusal: RefusalId::ManifestFolder,
         sentence: format!("{place}: \"{path}\" is a symbolic link"),
         remedy:
             "put the file itself in its place, as kubeadm does, or move the link to another folder \
@@ -249,7 +250,7 @@ fn odd_folder(place: &str, kind: Kind) -> Obstacle {
         _ => "is not a plain folder",
     };
     Obstacle {
-        refusal: "manifest-folder".to_owned(),
+        refusal: RefusalId::ManifestFolder,
         sentence: format!("{place}: {} {what}", names::FOLDER),
         remedy: "let the kubelet's `staticPodPath` be a plain folder there, as kubeadm makes it"
             .to_owned(),
@@ -272,8 +273,8 @@ mod tests {
         found
     }
 
-    fn refusals(found: &Manifests) -> Vec<&str> {
-        found.obstacles.iter().map(|o| o.refusal.as_str()).collect()
+    fn refusals(found: &Manifests) -> Vec<RefusalId> {
+        found.obstacles.iter().map(|o| o.refusal).collect()
     }
 
     #[test]
@@ -283,11 +284,11 @@ mod tests {
             (&file("etcd.yaml"), POD),
             (&file("kube-apiserver.yaml"), "kind: Pod\n"),
         ]);
-        assert_eq!(refusals(&alone), [""; 0]);
+        assert_eq!(refusals(&alone), []);
         assert!(alone.current().is_some());
         let two = of(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
         assert_eq!(two.file(), "etcd.yaml");
-        assert_eq!(refusals(&two), ["extra-manifest"]);
+        assert_eq!(refusals(&two), [RefusalId::ExtraManifest]);
         assert!(two.obstacles[0].sentence.contains("etcd.yaml.backup"));
         let backup = POD
             .replace("[etcd, --data-dir=/d]", "[backup]")
@@ -296,9 +297,9 @@ mod tests {
             (&file("etcd-backup.yaml"), &backup),
             (&file("etcd.yaml"), POD),
         ]);
-        assert_eq!(refusals(&beside), [""; 0]);
+        assert_eq!(refusals(&beside), []);
         let back = of(&[(&file("etcd.yaml"), POD), (&names::stopped(), POD)]);
-        assert_eq!(refusals(&back), ["manifest-edited"]);
+        assert_eq!(refusals(&back), [RefusalId::ManifestEdited]);
     }
 
     #[test]
@@ -308,7 +309,7 @@ mod tests {
         let file = names::of_kubelet("etcd-events.yaml");
         for own in [names::of_kubelet(names::FILE), names::stopped()] {
             let found = of(&[(&own, POD), (&file, &events)]);
-            assert_eq!(refusals(&found), [""; 0], "{own}");
+            assert_eq!(refusals(&found), [], "{own}");
             let data = found.current().unwrap().config().get("data-dir");
             assert_eq!(data, Some("/d"));
         }

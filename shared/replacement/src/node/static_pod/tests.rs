@@ -19,7 +19,7 @@ use super::pod_watch::PodWatch;
 use crate::node::hands::HelperHands;
 use crate::node::words::is_new;
 use crate::node::{NewStart, NodeError};
-use crate::world::Obstacle;
+use crate::node_view::Obstacle;
 
 const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
                    - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \

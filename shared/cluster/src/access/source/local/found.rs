@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use diagnosis::model::{EtcdConfig, ManifestFolder};
+use diagnosis::model::{Distribution, EtcdConfig, ManifestFolder};
 use net::{Pem, TlsMaterial};
 
 use super::DISTRIBUTIONS;
@@ -14,7 +14,7 @@ use crate::etcd::Endpoint;
 #[derive(Clone, Debug, PartialEq)]
 pub struct LocalEtcd {
     /// The distribution, such as "kubeadm".
-    pub distribution: &'static str,
+    pub distribution: Option<Distribution>,
     /// The file that told it.
     pub file: PathBuf,
     /// etcd's configuration.
@@ -30,7 +30,7 @@ pub struct LocalEtcd {
 impl LocalEtcd {
     /// The first distribution whose files are there.
     pub fn find(root: &Path) -> Option<Self> {
-        DISTRIBUTIONS.iter().find_map(|(_, find)| find(root))
+        DISTRIBUTIONS.iter().find_map(|find| find(root))
     }
 
     /// The same, else an etcd that runs here without any files that are known. Only for one who asks
@@ -189,7 +189,7 @@ mod tests {
                 write(root.path(), "/etc/kubernetes/ssl/kube-ca.pem", "");
             }
             let found = LocalEtcd::find(root.path()).unwrap_or_else(|| panic!("{want} not found"));
-            assert_eq!(found.distribution, want);
+            assert_eq!(found.distribution.unwrap().name(), want);
             assert_eq!(found.endpoints()[0].to_string(), endpoint, "{want}");
             assert!(found.cert.starts_with(root.path()), "{want}");
         }

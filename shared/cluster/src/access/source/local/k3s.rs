@@ -5,6 +5,7 @@ use std::path::Path;
 use super::LocalEtcd;
 use super::found::under;
 use super::manifest;
+use diagnosis::model::Distribution;
 
 /// k3s: etcd's config file lies in its data folder, the client pair in the server's TLS folder.
 pub fn find(root: &Path) -> Option<LocalEtcd> {
@@ -12,7 +13,7 @@ pub fn find(root: &Path) -> Option<LocalEtcd> {
     let config = manifest::load_config_file(&file)?;
     let folder = under(root, "/var/lib/rancher/k3s/server/tls/etcd");
     Some(LocalEtcd {
-        distribution: "k3s",
+        distribution: Some(Distribution::K3s),
         file,
         config,
         cacert: folder.join("server-ca.crt"),

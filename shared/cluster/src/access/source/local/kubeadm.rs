@@ -5,6 +5,7 @@ use std::path::Path;
 use super::LocalEtcd;
 use super::found::under;
 use super::manifest;
+use diagnosis::model::Distribution;
 
 /// The manifest, and where etcd-replace keeps it while the member is stopped.
 const MANIFESTS: [&str; 3] = [
@@ -23,7 +24,7 @@ pub fn find(root: &Path) -> Option<LocalEtcd> {
     })?;
     let folder = under(root, "/etc/kubernetes/pki/etcd");
     Some(LocalEtcd {
-        distribution: "kubeadm",
+        distribution: Some(Distribution::Kubeadm),
         file,
         config,
         cacert: folder.join("ca.crt"),

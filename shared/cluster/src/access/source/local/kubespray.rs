@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use diagnosis::model::EtcdConfig;
+use diagnosis::model::{Distribution, EtcdConfig};
 
 use super::LocalEtcd;
 use super::found::under;
@@ -23,7 +23,7 @@ pub fn find(root: &Path) -> Option<LocalEtcd> {
         })
     };
     Some(LocalEtcd {
-        distribution: "kubespray",
+        distribution: Some(Distribution::Kubespray),
         cacert: value(&["ETCDCTL_CACERT", "ETCDCTL_CA_FILE", "ETCD_TRUSTED_CA_FILE"])?,
         cert: value(&["ETCDCTL_CERT", "ETCDCTL_CERT_FILE", "ETCD_PEER_CERT_FILE"])?,
         key: value(&["ETCDCTL_KEY", "ETCDCTL_KEY_FILE", "ETCD_PEER_KEY_FILE"])?,

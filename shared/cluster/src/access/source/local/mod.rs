@@ -28,18 +28,13 @@ pub use found::LocalEtcd;
 type Finder = fn(root: &Path) -> Option<LocalEtcd>;
 
 /// Every distribution, in the order in which they are tried.
-pub const DISTRIBUTIONS: &[(&str, Finder)] = &[
-    ("kubeadm", kubeadm::find),
-    ("RKE2", rke2::find),
-    ("k3s", k3s::find),
-    ("kubespray", kubespray::find),
-    ("RKE1", rke1::find),
+pub const DISTRIBUTIONS: &[Finder] = &[
+    kubeadm::find,
+    rke2::find,
+    k3s::find,
+    kubespray::find,
+    rke1::find,
 ];
-
-/// The distribution whose files are on this machine, by its name in [`DISTRIBUTIONS`].
-pub fn local_distribution() -> Option<&'static str> {
-    LocalEtcd::find(Path::new("/")).map(|found| found.distribution)
-}
 
 /// etcd's settings by the files of this machine.
 pub fn local_config() -> Option<EtcdConfig> {

@@ -110,7 +110,7 @@ fn local(process: RunningEtcd) -> Option<LocalEtcd> {
         .map(|paths| paths.map(|path| under(&process.root, &path)))
         .find(|paths| paths.iter().all(|path| path.exists()))?;
     Some(LocalEtcd {
-        distribution: "the etcd process",
+        distribution: None,
         file: PathBuf::from(format!("/proc/{}", process.pid)),
         config: process.config,
         cacert,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use diagnosis::model::EtcdConfig;
+use diagnosis::model::{Distribution, EtcdConfig};
 
 use super::LocalEtcd;
 use super::found::under;
@@ -33,7 +33,7 @@ pub fn find(root: &Path) -> Option<LocalEtcd> {
         format!("https://{address}:2379"),
     );
     Some(LocalEtcd {
-        distribution: "RKE1",
+        distribution: Some(Distribution::Rke1),
         file: folder.join(&name),
         config,
         cacert: folder.join("kube-ca.pem"),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use diagnosis::model::Distribution;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::etcd::Endpoint;
@@ -17,17 +18,24 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if nodes.is_empty() {
         return None;
     }
-    let what = if objects.any_kubelet("+k3s") {
-        "embedded in k3s on the nodes with the etcd role"
+    let (distribution, what) = if objects.any_kubelet("+k3s") {
+        (
+            Some(Distribution::K3s),
+            "embedded in k3s on the nodes with the etcd role",
+        )
     } else if nodes
         .iter()
         .any(|node| annotation(node, "rke.cattle.io/internal-ip").is_some())
     {
-        "containers of RKE1 on the nodes with the etcd role"
+        (
+            Some(Distribution::Rke1),
+            "containers of RKE1 on the nodes with the etcd role",
+        )
     } else {
-        "services of the nodes with the etcd role"
+        (None, "services of the nodes with the etcd role")
     };
     let mut found = Discovered::without_pods(what, Runs::Nodes);
+    found.distribution = distribution;
     found.endpoints = endpoints_on(&nodes);
     Some(found)
 }

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde::{Deserialize, Serialize};
+
+use super::RefusalId;
+
+/// A reason why a replacement must not proceed now.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    pub id: RefusalId,
+    /// What is wrong, with the value at fault.
+    pub sentence: String,
+    /// What to do instead.
+    pub remedy: String,
+    /// A manual procedure, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub steps: Vec<String>,
+    /// Commands to run, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub commands: Vec<String>,
+    pub override_flag: Option<String>,
+    pub overridden: bool,
+}
+
+impl Refusal {
+    pub fn new(id: RefusalId, sentence: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self {
+            id,
+            sentence: sentence.into(),
+            remedy: remedy.into(),
+            steps: Vec::new(),
+            commands: Vec::new(),
+            override_flag: id.override_flag().map(str::to_owned),
+            overridden: false,
+        }
+    }
+
+    /// Adds commands to run.
+    #[must_use]
+    pub fn with(mut self, commands: impl IntoIterator<Item = String>) -> Self {
+        self.commands.extend(commands);
+        self
+    }
+}

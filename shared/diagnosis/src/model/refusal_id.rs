@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Every reason for which `kubectl etcd-replace` refuses to act.
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! refusals {
+    ($($variant:ident $id:literal $(override $flag:literal)?: $title:literal, $why:literal;)*) => {
+        /// The stable id of a refusal. Refusals are shown in this order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum RefusalId {
+            $(#[doc = $title] #[serde(rename = $id)] $variant,)*
+        }
+
+        impl RefusalId {
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            pub fn as_str(self) -> &'static str {
+                match self { $(Self::$variant => $id,)* }
+            }
+
+            /// The condition under which it applies.
+            pub fn title(self) -> &'static str {
+                match self { $(Self::$variant => $title,)* }
+            }
+
+            /// What could go wrong without it.
+            pub fn why(self) -> &'static str {
+                match self { $(Self::$variant => $why,)* }
+            }
+
+            /// `None` if overriding it is never safe.
+            pub fn override_flag(self) -> Option<&'static str> {
+                match self {
+                    $($(Self::$variant => Some($flag),)?)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+impl std::fmt::Display for RefusalId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+refusals! {
+    QuorumLost "quorum-lost":
+        "the cluster has no quorum",
+        "etcd cannot add or remove a member without a quorum. Restore the quorum first.";
+    ListNotCurrent "list-not-current":
+        "no quorum confirmed the member list",
+        "An isolated member reports an outdated member list.";
+    SingleMember "single-member":
+        "the cluster has only one voting member",
+        "Removing that member would remove the only copy of the data.";
+    QuorumWouldBeLost "quorum-would-be-lost":
+        "the remaining healthy members would not form a quorum",
+        "The cluster must keep its quorum while the member is stopped and removed. An unreachable member does not count as healthy.";
+    VoterBesideOne "voter-beside-one" override "--even-if-unsafe-learner":
+        "a voting member would be added to a single-member cluster",
+        "The cluster would be unavailable until the new member starts. A learner avoids this, but some etcd releases have defects in learner promotion. The override adds a learner anyway.";
+    ChangeWouldBeRefused "change-would-be-refused":
+        "etcd would reject the membership change",
+        "Before 3.5.30 and 3.6.11, etcd adds a member only while all voting members are connected. The replacement would stop after the removal.";
+    TargetHealthy "target-healthy" override "--even-if-healthy":
+        "the member is healthy",
+        "Replacing a healthy member only adds risk. A member whose data differs from the majority does not count as healthy.";
+    ProcessAbsent "process-absent":
+        "the node has no etcd container or pod",
+        "The new member reuses the configuration of the old one. Without it, join the node with the tools of your distribution.";
+    NodeUnreachable "node-unreachable":
+        "the member's node is unreachable",
+        "etcd may still be running on an unreachable node.";
+    ProcessPaused "process-paused" override "--even-if-paused":
+        "the member's process is paused",
+        "A paused member has all its data and recovers when it is unpaused.";
+    NotTheMember "not-the-member":
+        "the process does not belong to the member",
+        "Its name, its peer URL or the ids in its write-ahead log belong to another member or cluster.";
+    MoreDataThanHere "more-data-than-here" override "--even-if-more-data":
+        "the member may hold data that the cluster does not have",
+        "The member is not part of the running cluster, and it may have accepted writes that no other member has.";
+    UnknownSettings "unknown-settings":
+        "the member's configuration has no name or peer URL",
+        "Both are needed to add the member again.";
+    UnstartedMember "unstarted-member":
+        "another member was added but never started",
+        "An unstarted voting member counts towards the quorum, and it has no name to use in `--initial-cluster`.";
+    AnotherLearner "another-learner":
+        "another member is a learner",
+        "etcd allows one learner by default, and a learner means that another membership change is in progress.";
+    DuplicateNames "duplicate-names":
+        "two members have the same name",
+        "`--initial-cluster` is keyed by name, so the new member would fail to start (etcd#13757).";
+    DuplicatePeerUrls "duplicate-peer-urls":
+        "two members have the same peer URL",
+        "Members are identified by their peer URL.";
+    ListsDiffer "lists-differ":
+        "the healthy members report different member lists",
+        "A membership change is in progress, or one member still lists a removed member (etcd#20967).";
+    SurvivorForceNewCluster "survivor-force-new-cluster":
+        "another member runs with `--force-new-cluster`",
+        "At its next restart, that member removes all other members from the cluster.";
+    AnotherReplace "another-replace":
+        "another replacement is in progress",
+        "Two concurrent replacements would remove two members.";
+    HashUnequal "hash-unequal":
+        "the remaining members hold different data",
+        "The new member could copy the wrong data.";
+    HashUnknown "hash-unknown" override "--even-if-not-compared":
+        "the data of the remaining members could not be compared",
+        "The new member could copy the wrong data, and its copy could not be verified.";
+    Nospace "nospace":
+        "another member raised a NOSPACE alarm",
+        "etcd rejects all writes during the alarm, including the lock for the replacement.";
+    CorruptSurvivor "corrupt-survivor":
+        "another member has a CORRUPT alarm",
+        "Its data must not be copied. Replace that member first.";
+    SnapshotFailed "snapshot-failed":
+        "the snapshot could not be saved",
+        "Nothing is removed until a verified backup exists.";
+    SnapshotDamaged "snapshot-damaged":
+        "the snapshot failed verification",
+        "The member that provided it also has a corrupt database.";
+    SnapshotNoRoom "snapshot-no-room":
+        "there is not enough disk space for the snapshot",
+        "Nothing is removed until a verified backup exists.";
+    VersionUnknown "version-unknown":
+        "no healthy member reports its version",
+        "The safe procedure depends on the etcd version.";
+    Etcd350 "etcd-3.5.0":
+        "another member runs etcd 3.5.0",
+        "After a member is removed, etcd 3.5.0 panics at its next restart (etcd#13196).";
+    VersionSkew "version-skew":
+        "the healthy members are more than one minor version apart",
+        "etcd supports only adjacent minor versions, and only during an upgrade.";
+    ImageTooOld "image-too-old":
+        "the member's etcd is older than the cluster",
+        "The new member would exit with \"incompatible with current running cluster\".";
+    ImageTooNew "image-too-new":
+        "the member's etcd is too new for the cluster",
+        "Only the next minor version can join, and only after the cluster runs the patch release that the upgrade guide requires.";
+    ImageVersionUnknown "image-version-unknown" override "--trust-image-version":
+        "the etcd version of the member could not be read",
+        "An incompatible version would only be noticed after the removal.";
+    NoHelper "no-helper":
+        "this build has no helper binary for the node's architecture",
+        "The helper is needed to access files on the node.";
+    HelperFailed "helper-failed":
+        "the helper could not run on the node",
+        "The data directory must be inspected before it can be moved safely.";
+    DataSymlink "data-symlink":
+        "the data directory or `member` is a symbolic link",
+        "Renaming the link would leave the data in place.";
+    DataMountPoint "data-mount-point":
+        "`member` or the WAL directory is a mount point",
+        "A mount point cannot be renamed.";
+    DataNotWritable "data-not-writable":
+        "the data directory is not writable",
+        "The replacement would fail after the member was removed.";
+    AsideDir "aside-dir":
+        "the `--aside-dir` directory cannot hold the old data",
+        "It must exist, be on a different file system than the data, and have enough free space.";
+    DataNotCopyable "data-not-copyable":
+        "the data directory cannot be copied to `--aside-dir`",
+        "It contains links, sockets or files that cannot be removed, so it cannot be moved exactly.";
+    DataInUse "data-in-use":
+        "another process has locked the database",
+        "Data must not be moved while it is in use, and the new member would wait for the lock indefinitely.";
+    ConfigFile "config-file":
+        "etcd's configuration cannot be edited safely",
+        "The new member needs `initial-cluster-state: existing` and the current member list.";
+    NoRoom "no-room" override "--even-if-no-room":
+        "there is not enough disk space for the new member",
+        "The old data is kept, and the new member receives a full copy of the database.";
+    AutoRemove "auto-remove":
+        "the container was started with `--rm`",
+        "Stopping it would delete the container and its anonymous volumes.";
+    HeldByAService "held-by-a-service" override "--even-if-held":
+        "a service may manage the container",
+        "The service could re-create the container in the middle of the replacement.";
+    ComposeProject "compose-project" override "--even-if-compose":
+        "the container belongs to a Compose project",
+        "The old container keeps its Compose labels, so `docker compose up` could start both containers on the same data.";
+    ReferringContainers "referring-containers" override "--even-if-referred-to":
+        "other containers share this container's network, processes, volumes or links",
+        "They would still refer to the old container.";
+    ExtraManifest "extra-manifest":
+        "the static pod directory has a second etcd manifest",
+        "The kubelet runs every file there, so a copy such as `etcd.yaml.backup` would start etcd with the old configuration.";
+    ManifestEdited "manifest-edited":
+        "the static pod directory changed during the replacement",
+        "The plan was based on a different manifest.";
+    ManifestFolder "manifest-folder":
+        "the static pod directory or the etcd manifest is a link or a special file",
+        "The manifest is moved out and back by renaming it within one file system.";
+    KubeletSilent "kubelet-silent":
+        "the pod keeps running after its manifest was removed",
+        "The kubelet is not processing manifests, so it would not start the new member.";
+    NotOursToChange "not-ours-to-change":
+        "an operator, a distribution or a service manager controls the member",
+        "It would overwrite or undo the changes.";
+    NoRight "no-right":
+        "your account may not create the helper pod",
+        "The helper pod is needed to access files on the node.";
+    NotAdmitted "not-admitted":
+        "an admission controller rejected the helper pod",
+        "The helper pod is needed to access files on the node.";
+    AlwaysPullImages "always-pull-images":
+        "AlwaysPullImages would make the node pull the helper image",
+        "Only images that you name are pulled.";
+    NoHelperImage "no-helper-image":
+        "the helper image is not on the node",
+        "Only images that you name are pulled.";
+    HelperNotStarted "helper-not-started":
+        "the kubelet did not start the helper pod",
+        "The data directory cannot be inspected, and the kubelet would not start the new member either.";
+    NodeNotReady "node-not-ready":
+        "the member's node is NotReady",
+        "etcd may still be running there, and pods cannot be started or stopped without the kubelet.";
+    OwnApiServer "own-api-server":
+        "the kubeconfig or the kubelet uses the API server on the member's own node",
+        "That API server stops with the member, so the replacement could be neither finished nor rolled back through it.";
+    CertificateAddress "certificate-address" override "--even-if-certificate":
+        "the member's certificate is expired, lacks its address or is from another CA",
+        "The other members would reject the new member.";
+    TooLate "too-late":
+        "the replacement can no longer be rolled back",
+        "etcd never accepts the id of a removed member again. Resume the replacement instead.";
+    Unfinished "unfinished":
+        "cleanup was requested during an unfinished replacement",
+        "The old data may still be needed.";
+    NotHealthy "not-healthy":
+        "cleanup was requested while the member is unhealthy",
+        "The old data may still be needed.";
+}
