@@ -5,7 +5,6 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::OnceLock;
 
 pub const XTASK: &str = env!("CARGO_BIN_EXE_xtask");
 
@@ -141,13 +140,9 @@ impl Stranger {
 /// The archives and krew's files of this build, made once for all tests.
 #[track_caller]
 pub fn dist() -> PathBuf {
-    static DIST: OnceLock<tempfile::TempDir> = OnceLock::new();
-    let folder = DIST.get_or_init(|| {
-        let folder = tempfile::tempdir().expect("a folder");
-        dist_into(folder.path());
-        folder
-    });
-    folder.path().to_owned()
+    lab::TestRun::current()
+        .once("dist", dist_into)
+        .expect("a directory")
 }
 
 /// The same into another folder.

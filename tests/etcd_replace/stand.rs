@@ -39,7 +39,7 @@ impl Stand {
 
     pub fn of(spec: LabSpec) -> Self {
         Self {
-            lab: Lab::one_of(spec, 2).unwrap(),
+            lab: Lab::one_of(spec, 3).unwrap(),
             state: tempfile::tempdir().unwrap(),
         }
     }

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use lab::PATIENCE;
+use lab::{PATIENCE, TestRun};
 use serde_json::Value;
 
 use super::private::Daemon;
@@ -25,13 +25,11 @@ pub struct Engine {
 
 impl Engine {
     pub(super) fn new(name: &'static str, socket: PathBuf, client: &Path, daemon: Daemon) -> Self {
-        let prefix = format!("ir{}x{name}-", std::process::id());
+        let prefix = format!("ir{}x{name}-", daemon.run.pid());
         // Goes with the daemon's.
         let dir = daemon.dir.join("files");
         let client_dir = dir.join("bin");
-        std::fs::create_dir_all(&client_dir).unwrap();
-        std::os::unix::fs::symlink(client, client_dir.join("docker")).unwrap();
-        let files = files::Files::make(&dir);
+        let files = files::Files { dir };
         let engine = Self {
             name,
             socket,
@@ -40,9 +38,15 @@ impl Engine {
             files,
             daemon,
         };
-        engine.wait();
-        images::make(&engine);
-        engine.fixtures();
+        let prepared = engine.daemon.run.once(&format!("engine-{name}"), |_| {
+            std::fs::create_dir_all(&engine.client_dir).unwrap();
+            std::os::unix::fs::symlink(client, engine.client_dir.join("docker")).unwrap();
+            engine.files.create();
+            engine.wait();
+            images::make(&engine);
+            engine.fixtures();
+        });
+        prepared.unwrap();
         engine
     }
 
@@ -198,27 +202,32 @@ impl Engine {
 /// own: that one's settings, networks and containers are somebody else's.
 pub fn system() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
-    ENGINE.get_or_init(|| private("bookworm", "system"))
+    ENGINE.get_or_init(|| of_suite(TestRun::current(), "bookworm", "system"))
 }
 
 /// Debian trixie's engine (26.1).
 pub fn trixie() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
-    ENGINE.get_or_init(|| private("trixie", "trixie"))
+    ENGINE.get_or_init(|| of_suite(TestRun::current(), "trixie", "trixie"))
 }
 
 /// Debian sid's engine (28.5 or later).
 pub fn sid() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
-    ENGINE.get_or_init(|| private("sid", "sid"))
+    ENGINE.get_or_init(|| of_suite(TestRun::current(), "sid", "sid"))
+}
+
+/// An engine that ends with this process, for a test that restarts it.
+pub fn private(suite: &str, name: &'static str) -> Engine {
+    of_suite(TestRun::of_process(std::process::id()), suite, name)
 }
 
 /// An engine of a Debian suite in a network namespace of its own.
-pub fn private(suite: &str, name: &'static str) -> Engine {
-    lab::setup::ensure_tools().unwrap();
-    let found = lab::setup::docker_engine(suite).unwrap();
+fn of_suite(run: TestRun, suite: &str, name: &'static str) -> Engine {
     let client = lab::setup::docker_client(suite).unwrap();
-    let daemon = Daemon::start(name, |dir| {
+    let daemon = Daemon::start(run, name, |dir| {
+        lab::setup::ensure_tools().unwrap();
+        let found = lab::setup::docker_engine(suite).unwrap();
         let at = |part: &str| dir.join(part).display().to_string();
         std::fs::write(dir.join("daemon.json"), "{}").unwrap();
         let own = std::env::join_paths(found.path.iter().cloned().chain(std::env::split_paths(

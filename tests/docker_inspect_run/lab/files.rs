@@ -9,7 +9,8 @@ pub struct Files {
 }
 
 impl Files {
-    pub fn make(dir: &Path) -> Self {
+    pub fn create(&self) {
+        let dir = &self.dir;
         for folder in ["bind", "com,ma", "sp ace"] {
             std::fs::create_dir_all(dir.join(folder)).unwrap();
         }
@@ -18,9 +19,6 @@ impl Files {
         std::fs::write(dir.join("seccomp.json"), seccomp).unwrap();
         std::fs::write(dir.join("env"), "FROM_FILE=a b $x\nOTHER=1\n").unwrap();
         std::fs::write(dir.join("labels"), "from.file=x y\n").unwrap();
-        Self {
-            dir: dir.to_owned(),
-        }
     }
 }
 

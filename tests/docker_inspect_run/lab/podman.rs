@@ -11,7 +11,7 @@ pub fn podman() -> &'static Engine {
     ENGINE.get_or_init(|| {
         lab::setup::ensure_tools().unwrap();
         let client = lab::setup::docker_client("bookworm").unwrap();
-        let daemon = Daemon::start("podman", |dir| {
+        let daemon = Daemon::start(lab::TestRun::current(), "podman", |dir| {
             let at = |part: &str| dir.join(part).display().to_string();
             // Its bridges and firewall rules stay off this machine.
             let alone = "ip link set lo up; exec \"$@\"";

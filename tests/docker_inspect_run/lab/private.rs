@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use lab::PATIENCE;
+use lab::{PATIENCE, Run, TestRun};
 
-/// Runs a daemon again whenever it ends, until its stdin closes: that is when the test process
-/// is gone, however it went. Then it removes all containers, which podman's would outlive, ends the
+/// Runs a daemon again whenever it ends, until the test run that owns it
+/// has ended. Then it removes all containers, which podman's would outlive, ends the
 /// daemon and removes its folder.
 const KEEPER: &str = r#"
-dir=$1; shift
+dir=$1 run=$2; shift 2
 ( while [ ! -e "$dir/stop" ]; do
     "$@" >>"$dir/log" 2>&1 </dev/null &
     echo $! >"$dir/daemon.pid"
@@ -18,7 +18,7 @@ dir=$1; shift
     sleep 0.3
   done ) &
 loop=$!
-cat >/dev/null
+tail --pid="$run" -f /dev/null
 api() { curl --silent --max-time 20 --unix-socket "$dir/docker.sock" "$@"; }
 for id in $(api 'http://engine/containers/json?all=1' | grep -o '"Id":"[0-9a-f]*"' | cut -d'"' -f4); do
   api --request DELETE "http://engine/containers/$id?force=1&v=1"
@@ -47,27 +47,26 @@ fn fresh_folder(name: &str) -> PathBuf {
 /// A daemon beside the system's own, with everything in one folder.
 pub struct Daemon {
     pub dir: PathBuf,
-    _keeper: Child,
+    pub run: TestRun,
 }
 
 impl Daemon {
-    /// Starts `command`, which must listen at `socket` inside the folder.
-    pub fn start(name: &str, command: impl FnOnce(&Path) -> Vec<String>) -> Self {
-        let dir = fresh_folder(name);
-        let words = command(&dir);
-        let keeper = Command::new("setsid")
-            .args(["sh", "-c", KEEPER, "keeper"])
-            .arg(&dir)
-            .args(words)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self {
-            dir,
-            _keeper: keeper,
-        }
+    /// Starts `command`, unless another test of `run` has started the daemon of this name.
+    pub fn start(run: TestRun, name: &str, command: impl FnOnce(&Path) -> Vec<String>) -> Self {
+        let shared = run.once(&format!("daemon-{name}"), |shared| {
+            // Outside the run's directory, which is removed before the daemon has stopped.
+            let dir = fresh_folder(name);
+            Run::new("sh")
+                .args(["-c", KEEPER, "keeper"])
+                .arg(&dir)
+                .arg(run.pid().to_string())
+                .args(command(&dir))
+                .detach(Path::new("/dev/null"))
+                .unwrap();
+            std::os::unix::fs::symlink(dir, shared.join("link")).unwrap();
+        });
+        let dir = std::fs::read_link(shared.unwrap().join("link")).unwrap();
+        Self { dir, run }
     }
 
     /// The daemon's own process.

@@ -9,7 +9,7 @@ use base::error::{Explain, Kind};
 #[derive(Debug, thiserror::Error)]
 pub enum LabError {
     /// A program or a right is not there.
-    #[error("the lab needs {what}, which this machine lacks")]
+    #[error("the lab needs {what}")]
     Missing {
         /// What, by name.
         what: String,

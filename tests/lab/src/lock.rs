@@ -2,7 +2,7 @@
 
 //! One at a time, across processes.
 
-use std::fs::{File, create_dir_all};
+use std::fs::{File, TryLockError, create_dir_all};
 use std::path::Path;
 
 use crate::error::{LabError, Result};
@@ -10,7 +10,7 @@ use crate::error::{LabError, Result};
 /// Holds an exclusive lock on `path` (made if need be) until dropped.
 #[derive(Debug)]
 pub struct FileLock {
-    _file: File,
+    file: File,
 }
 
 impl FileLock {
@@ -24,6 +24,21 @@ impl FileLock {
         }
         let file = File::create(path).map_err(LabError::file("write", path))?;
         file.lock().map_err(LabError::file("lock", path))?;
-        Ok(Self { _file: file })
+        Ok(Self { file })
+    }
+
+    /// Takes the lock unless another holder has it.
+    pub(crate) fn try_take(path: &Path) -> Result<Option<Self>> {
+        let file = File::create(path).map_err(LabError::file("write", path))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(Self { file })),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(LabError::file("lock", path)(error)),
+        }
+    }
+
+    /// Sets the modification time of the lock file to now.
+    pub(crate) fn touch(&self) {
+        let _ = self.file.set_modified(std::time::SystemTime::now());
     }
 }

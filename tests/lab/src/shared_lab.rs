@@ -1,46 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::HashMap;
+//! The pool of labs that the tests of one run share. A file lock gives a lab to one test at a time.
+
+use std::fs;
 use std::ops::Deref;
-use std::sync::{Mutex, MutexGuard, Once, OnceLock, PoisonError, TryLockError};
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use crate::dead_labs;
-use crate::error::Result;
+use crate::error::{LabError, Result};
 use crate::lab_type::Lab;
+use crate::lock::FileLock;
 use crate::setup::say;
 use crate::spec::LabSpec;
-use crate::teardown::{self, Watchdog};
+use crate::test_run::TestRun;
+use crate::{process, teardown};
 
-/// A lab that the tests of one process share, one test at a time. It is taken down when the
-/// process ends, however it ends: a watchdog process of its own session sees to that.
-#[derive(Debug)]
-pub struct SharedLab {
-    guard: MutexGuard<'static, Slot>,
-    // Tests change what they like; without a word the next one gets a healed lab.
-    changed: bool,
-}
-
-#[derive(Debug, Default)]
-struct Slot {
-    lab: Option<Lab>,
-    watchdog: Option<Watchdog>,
-    dirty: bool,
-}
-
-/// Names a lab that is up already, to be used instead of one of the tests' own: for a developer who
-/// runs one test again and again. It must be what the test asks for; it is healed and stays.
+/// Names a running lab to use instead of the pool. It is healed before each test and stays up.
 const USE: &str = "LAB_USE";
 
-/// The labs of each kind, by what tells kinds apart.
-type Slots = Mutex<HashMap<String, Vec<&'static Mutex<Slot>>>>;
+/// Separates the name of a pooled lab from the process id of its test run.
+const RUN_SEPARATOR: &str = "--";
 
-static SLOTS: OnceLock<Slots> = OnceLock::new();
+/// A lab that one test holds. It is taken down when the test run ends, however that happens.
+#[derive(Debug)]
+pub struct SharedLab {
+    lab: Lab,
+    /// Exists while the lab needs no healing. A test that is killed therefore leaves it dirty.
+    clean_marker: PathBuf,
+    changed: bool,
+    lock: FileLock,
+}
 
 impl Lab {
-    /// The lab of this process for `spec`, in its healthy state, brought up at the first call.
-    /// The process id becomes part of the name, so that two test processes never meet.
+    /// The healthy lab for `spec`, which all tests of this run that use its name share.
     ///
     /// # Errors
     /// Those of [`Lab::up`] and [`Lab::heal`].
@@ -48,91 +41,85 @@ impl Lab {
         Self::one_of(spec, 1)
     }
 
-    /// One of so many alike labs of this process, whichever no other test holds: tests of a lab
-    /// wait most of their time, for elections and restarts, so two of them fit on two cores.
+    /// The first free one of up to `copies` such labs. A copy starts only when all others are held.
     ///
     /// # Errors
     /// Those of [`Lab::up`] and [`Lab::heal`].
     pub fn one_of(mut spec: LabSpec, copies: usize) -> Result<SharedLab> {
-        // A developer's own lab is one.
-        let copies = match std::env::var_os(USE) {
-            Some(_) => 1,
-            None => copies,
+        let run = TestRun::current();
+        let directory = run.directory()?;
+        let existing = std::env::var(USE).ok();
+        let names: Vec<String> = match &existing {
+            Some(name) => vec![name.clone()],
+            None => (0..copies)
+                .map(|copy| format!("{}-{copy}{RUN_SEPARATOR}{}", spec.name, run.pid()))
+                .collect(),
         };
-        let (copy, mut guard) = free_slot(&spec.name, copies);
-        let copy = match copy {
-            0 => String::new(),
-            copy => format!("-{copy}"),
-        };
-        spec.name = format!("{}{copy}-{}", spec.name, std::process::id());
-        if guard.dirty
-            && let Some(lab) = &guard.lab
-            && let Err(error) = lab.heal()
-        {
-            // What one test did to it must not fail all that come after.
-            say(&format!("a lab does not heal and is made anew: {error}"));
-            guard.lab = None;
-        }
-        if guard.lab.is_none() {
-            let lab = match std::env::var(USE) {
-                Ok(name) => {
-                    let lab = Self::open(&spec.root, &name)?;
+        let (name, lock) = lock_any(&directory, &names)?;
+        name.clone_into(&mut spec.name);
+        let ready_marker = directory.join(format!("{name}.ready"));
+        let clean_marker = directory.join(format!("{name}.clean"));
+        // A lab whose start or healing fails is not ready, so the next test starts a new one.
+        let was_ready = fs::remove_file(&ready_marker).is_ok();
+        let was_clean = fs::remove_file(&clean_marker).is_ok();
+        let lab = match Self::open(&spec.root, name) {
+            Ok(lab) if existing.is_some() || (was_ready && *lab.spec() == spec) => {
+                if !was_clean {
+                    lab.network().turn_packets_back();
                     lab.heal()?;
-                    lab
                 }
-                Err(_) => bring_up(spec, &mut guard.watchdog)?,
-            };
-            guard.lab = Some(lab);
-        }
-        guard.dirty = false;
+                lab
+            }
+            Err(error) if existing.is_some() => return Err(error),
+            _ => {
+                Self::down_abandoned(&spec.root);
+                teardown::down(&spec.folder(), name)?;
+                teardown::watch(&spec, run, &directory.join(name))?;
+                Self::up(spec)?
+            }
+        };
+        fs::write(&ready_marker, "").map_err(LabError::file("write", &ready_marker))?;
         Ok(SharedLab {
-            guard,
+            lab,
+            clean_marker,
             changed: true,
+            lock,
         })
     }
-}
 
-/// Brings a lab up, and once more where that fails: a machine may be too busy once.
-fn bring_up(spec: LabSpec, watchdog: &mut Option<Watchdog>) -> Result<Lab> {
-    static CLEARED: Once = Once::new();
-    CLEARED.call_once(|| dead_labs::clear(&spec.root));
-    // One of this name did not heal, or is that of an earlier process with our id.
-    teardown::down(&spec.folder(), &spec.name)?;
-    if watchdog.is_none() {
-        *watchdog = Some(Watchdog::over(&spec)?);
-    }
-    Lab::up(spec.clone()).or_else(|error| {
-        say(&format!("a lab does not come up, once more: {error}"));
-        Lab::up(spec)
-    })
-}
-
-/// The first of the slots of that name that no test holds, and its number; waits for one.
-fn free_slot(name: &str, copies: usize) -> (usize, MutexGuard<'static, Slot>) {
-    let slots: Vec<&'static Mutex<Slot>> = {
-        let all = SLOTS.get_or_init(Mutex::default);
-        let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = all.entry(name.to_owned()).or_default();
-        while known.len() < copies {
-            known.push(Box::leak(Box::default()));
-        }
-        known.clone()
-    };
-    loop {
-        for (copy, slot) in slots.iter().enumerate() {
-            match slot.try_lock() {
-                Ok(guard) => return (copy, guard),
-                // A test that failed while it held the lab leaves it dirty, nothing worse.
-                Err(TryLockError::Poisoned(error)) => return (copy, error.into_inner()),
-                Err(TryLockError::WouldBlock) => {}
+    /// Takes down the pooled labs whose test run has ended. Their watchdogs normally do that, but
+    /// they can be killed too.
+    pub fn down_abandoned(root: &Path) {
+        for entry in fs::read_dir(root).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if is_abandoned(&name)
+                && let Err(error) = teardown::down(&entry.path(), &name)
+            {
+                say(&error.to_string());
             }
         }
-        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn is_abandoned(name: &str) -> bool {
+    name.rsplit_once(RUN_SEPARATOR)
+        .and_then(|(_, pid)| pid.parse().ok())
+        .is_some_and(|pid| process::started_at(pid).is_none())
+}
+
+fn lock_any<'a>(directory: &Path, names: &'a [String]) -> Result<(&'a str, FileLock)> {
+    loop {
+        for name in names {
+            if let Some(lock) = FileLock::try_take(&directory.join(name))? {
+                return Ok((name, lock));
+            }
+        }
+        thread::sleep(Duration::from_millis(50));
     }
 }
 
 impl SharedLab {
-    /// Promises that this test has only looked: the next one need not wait for a healed lab.
+    /// Declares that this test leaves the lab healthy, so the next test need not heal it.
     pub fn only_looked(&mut self) {
         self.changed = false;
     }
@@ -142,16 +129,29 @@ impl Deref for SharedLab {
     type Target = Lab;
 
     fn deref(&self) -> &Lab {
-        match &self.guard.lab {
-            Some(lab) => lab,
-            None => unreachable!("the lab is up before it is handed out"),
-        }
+        &self.lab
     }
 }
 
 impl Drop for SharedLab {
     fn drop(&mut self) {
-        // A test that failed may not have come to where it puts things back.
-        self.guard.dirty = self.changed || thread::panicking();
+        if !self.changed && !thread::panicking() {
+            let _ = fs::write(&self.clean_marker, "");
+        }
+        // The watchdog measures the idle time from here.
+        self.lock.touch();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_lab_of_a_finished_run_is_abandoned() {
+        assert!(is_abandoned(&format!("health-0--{}", u32::MAX)));
+        assert!(!is_abandoned(&format!("health-0--{}", std::process::id())));
+        assert!(!is_abandoned(&format!("mine-{}", u32::MAX)));
+        assert!(!is_abandoned("demo"));
     }
 }

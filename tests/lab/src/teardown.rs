@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
 use crate::run::Run;
 use crate::spec::LabSpec;
+use crate::test_run::TestRun;
 
 const SCRIPT: &str = include_str!("teardown.sh");
 
@@ -23,43 +22,25 @@ pub(crate) fn down(folder: &Path, name: &str) -> Result<()> {
         .map(|_| ())
 }
 
-/// A process of its own session that takes the lab down when this process is gone, however it
-/// went: it waits for the end of a pipe whose other end only we hold.
-#[derive(Debug)]
-pub(crate) struct Watchdog {
-    child: Child,
-}
+/// Waits until the run has ended, or until no test has used the lab for a minute: an idle cluster
+/// takes processor time from the remaining tests. It holds the lab's lock during the teardown.
+const WATCHDOG: &str = r#"
+exec 8<"$2"
+while kill -0 "$1"; do
+    [ -n "$(find "$2" -mmin +1)" ] && flock --nonblock 8 && break
+    sleep 2
+done
+exec sh -c "$3" teardown "$4" "$5"
+"#;
 
-impl Watchdog {
-    /// Begins to watch.
-    pub(crate) fn over(spec: &LabSpec) -> Result<Self> {
-        let mut child = Command::new("setsid")
-            .args([
-                "sh",
-                "-c",
-                "cat >/dev/null; exec sh -c \"$1\" teardown \"$2\" \"$3\"",
-            ])
-            .args(["watchdog", SCRIPT])
-            .arg(spec.folder())
-            .arg(&spec.name)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .map_err(|source| LabError::Start {
-                command: "setsid sh".to_owned(),
-                source,
-            })?;
-        if let Some(stdin) = child.stdin.as_mut() {
-            let _ = stdin.flush();
-        }
-        Ok(Self { child })
-    }
-}
-
-impl Drop for Watchdog {
-    fn drop(&mut self) {
-        drop(self.child.stdin.take());
-        let _ = self.child.wait();
-    }
+/// Starts a process in its own session that takes a pooled lab down, even if the run is killed.
+pub(crate) fn watch(spec: &LabSpec, run: TestRun, lock: &Path) -> Result<()> {
+    Run::new("sh")
+        .args(["-c", WATCHDOG, "watchdog", &run.pid().to_string()])
+        .arg(lock)
+        .arg(SCRIPT)
+        .arg(spec.folder())
+        .arg(&spec.name)
+        .detach(Path::new("/dev/null"))
+        .map(drop)
 }

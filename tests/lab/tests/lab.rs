@@ -16,7 +16,7 @@ use lab::{Lab, LabSpec, PATIENCE, SharedLab, until};
 const HOLD: &str = "LAB_TEST_HOLD";
 
 fn shared() -> SharedLab {
-    Lab::shared(LabSpec::named("test")).unwrap()
+    Lab::one_of(LabSpec::named("health"), 2).unwrap()
 }
 
 #[test]
@@ -198,6 +198,8 @@ fn a_killed_test_process_leaves_no_lab() {
             "--nocapture",
         ])
         .env(HOLD, "1")
+        // The child is a test run of its own.
+        .env_remove("NEXTEST")
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();

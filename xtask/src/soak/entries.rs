@@ -19,6 +19,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "docker_inspect_run",
             "--",
@@ -33,6 +34,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_replace",
             "--",
@@ -49,6 +51,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_replace",
             "--",
@@ -63,6 +66,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_replace",
             "cures::torn",
@@ -72,7 +76,14 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "replace-pairs",
         what: "every pair of etcd's version, number of members, role of the target and way to the engine",
-        cargo: &["test", "--workspace", "--test", "etcd_replace", "pairwise"],
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_replace",
+            "pairwise",
+        ],
         env: &[("ETCD_REPLACE_PAIRS", "all")],
     },
     Entry {
@@ -81,6 +92,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_kubeadm",
             "--",
@@ -96,6 +108,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_kubeadm",
             "--",
@@ -110,6 +123,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_kubeadm",
             "--",
@@ -124,6 +138,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: &[
             "test",
             "--workspace",
+            "--features=lab",
             "--test",
             "etcd_kubeadm",
             "--",

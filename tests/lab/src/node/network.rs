@@ -70,7 +70,7 @@ impl Network {
 
     /// Ends what turns packets for this range elsewhere: a test that was killed may have left it, and
     /// no member would ever answer.
-    fn turn_packets_back(&self) {
+    pub(crate) fn turn_packets_back(&self) {
         let nat = || Run::new("iptables").args(["-w", "-t", "nat"]);
         let rules = nat().args(["-S", "OUTPUT"]).ok().unwrap_or_default();
         let ours = format!(" -d 10.78.{}.", self.number);

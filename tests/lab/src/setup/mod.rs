@@ -5,7 +5,7 @@
 mod again;
 mod apt_sources;
 mod cache;
-mod cargo_deny;
+mod cargo_tools;
 mod conda;
 mod debian;
 mod docker;
@@ -16,11 +16,11 @@ mod pypi;
 mod say;
 
 pub use cache::root as cache_root;
-pub use cargo_deny::cargo_deny;
+pub use cargo_tools::{cargo_deny, cargo_nextest};
 pub use conda::conda_packages;
 pub use debian::unpacked as debian_packages;
 pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
-pub use packages::{Tool, ensure_tools, missing_tools};
+pub use packages::{Tool, check_privileges, ensure_tools, missing_tools};
 pub use say::say;

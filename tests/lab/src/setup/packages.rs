@@ -49,6 +49,7 @@ const TOOLS: &[Tool] = &[
     tool("mount", &["mount"]),
     tool("mkfs.ext4", &["e2fsprogs"]),
     tool("socat", &["socat"]),
+    tool("sudo", &["sudo"]),
     // The balancer before the API servers of a kubeadm lab.
     tool("haproxy", &["haproxy"]),
     // Kills a program at a system call of its own.
@@ -111,13 +112,40 @@ fn present(command: &str) -> bool {
 /// # Errors
 /// [`LabError::Missing`] by name, with the command that installs it.
 pub fn ensure_tools() -> Result<()> {
-    if !is_root() {
-        return Err(LabError::Missing {
-            what: "root (it makes namespaces, mounts and Docker engines)".to_owned(),
-            install: "run it as root, for example with `sudo -E`".to_owned(),
-        });
-    }
+    check_privileges()?;
     ensure(&tools())
+}
+
+/// Checks that this process may create the namespaces of a lab. It changes nothing.
+///
+/// # Errors
+/// [`LabError::Missing`] with what is not permitted.
+pub fn check_privileges() -> Result<()> {
+    let namespaces = [
+        "--net",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "true",
+    ];
+    let (what, install) = if !is_root() {
+        (
+            "root on Linux",
+            "run the command as root, for example with `sudo -E`",
+        )
+    } else if !Run::new("unshare").args(namespaces).try_it() {
+        (
+            "permission to create namespaces",
+            "use a virtual machine or a privileged container",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(LabError::Missing {
+        what: what.to_owned(),
+        install: install.to_owned(),
+    })
 }
 
 /// The same for other tools.

@@ -15,5 +15,5 @@ mod pages;
 mod raised;
 mod shapes;
 #[allow(dead_code, reason = "the reader's own tests use more of it")]
-#[path = "../../../etcd-files/tests/pages/writer.rs"]
+#[path = "../../shared/etcd-files/tests/pages/writer.rs"]
 mod writer;

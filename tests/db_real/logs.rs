@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use db_report::{FilesReport, InspectOptions, Verdict, inspect, wal_identity, wal_identity_of};
 
@@ -191,21 +190,15 @@ fn records(bytes: &[u8]) -> Vec<(usize, usize)> {
 }
 
 /// A data dir with raft snapshots, and beside it the database as it was before them.
-fn golden(release: &str) -> &'static Path {
-    static DIRS: [OnceLock<tempfile::TempDir>; 3] = [const { OnceLock::new() }; 3];
-    let slot = crate::etcd::RELEASES
-        .iter()
-        .position(|name| *name == release)
-        .unwrap();
-    DIRS[slot]
-        .get_or_init(|| {
-            let dir = tempfile::tempdir().unwrap();
-            let data = dir.path().join("data");
+fn golden(release: &str) -> std::path::PathBuf {
+    lab::TestRun::current()
+        .once(&format!("logs-{release}"), |dir| {
+            let data = dir.join("data");
             let flags = ["--snapshot-count", "100"];
             let etcd = Etcd::start(release, &data, &flags);
             kubernetes(&etcd, 300, 200);
             etcd.stop();
-            fs::copy(db_of(&data), dir.path().join("old-db")).unwrap();
+            fs::copy(db_of(&data), dir.join("old-db")).unwrap();
             let etcd = Etcd::start(release, &data, &flags);
             for n in 0..330 {
                 etcd.put(
@@ -214,9 +207,8 @@ fn golden(release: &str) -> &'static Path {
                 );
             }
             etcd.stop();
-            dir
         })
-        .path()
+        .unwrap()
 }
 
 fn look(data: &Path) -> FilesReport {
@@ -247,7 +239,7 @@ fn found_and_foretold(release: &str) {
     for broken in BREAKS {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
-        copy_dir(golden(release), dir.path());
+        copy_dir(&golden(release), dir.path());
         assert_eq!(look(&data).verdict, Verdict::Sound);
         (broken.apply)(&data);
         let report = look(&data);

@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use db_report::{BboltAge, CheckOptions, DbReport, EtcdText, Verdict, check_file};
@@ -15,25 +14,18 @@ use crate::pages::Db;
 use crate::shapes::{kubernetes, value};
 
 /// A data dir with a tree of three levels, made once for each release.
-fn golden(release: &str) -> &'static Path {
-    static DIRS: [OnceLock<tempfile::TempDir>; 3] = [const { OnceLock::new() }; 3];
-    let slot = crate::etcd::RELEASES
-        .iter()
-        .position(|name| *name == release)
-        .unwrap();
-    DIRS[slot]
-        .get_or_init(|| {
-            let dir = tempfile::tempdir().unwrap();
-            let etcd = Etcd::start(release, &dir.path().join("data"), &[]);
+fn golden(release: &str) -> std::path::PathBuf {
+    lab::TestRun::current()
+        .once(&format!("matrix-{release}"), |dir| {
+            let etcd = Etcd::start(release, &dir.join("data"), &[]);
             kubernetes(&etcd, 4000, 250);
             // Single changes, as a live cluster makes them.
             for n in 0..20 {
                 etcd.put(&format!("/registry/pods/ns-1/single-{n}"), &value(n, 90));
             }
             etcd.stop();
-            dir
         })
-        .path()
+        .unwrap()
 }
 
 fn report_on(path: &Path, damage: &Damage) -> (Option<u64>, DbReport) {
