@@ -4,10 +4,10 @@
 
 use base::error::ShownError;
 use cli::output::Printer;
+use containers::docker::Engine;
 use containers::docker::recreate::{
-    Ending, Leftover, Stop, ending, kept_name, leftovers, next_name, recover,
+    Ending, Leftover, Stop, ending, kept_name, leftovers, recover, refuse_last_copy,
 };
-use containers::docker::{Engine, EngineError};
 
 use crate::args::Cli;
 use crate::{alone, ask};
@@ -42,7 +42,7 @@ pub async fn put_right(
     let mut question = elsewhere.then_some("Is it over there?");
     match first {
         Leftover::Unused(_) => {
-            refuse_the_last(engine, name, &left).await?;
+            refuse_last_copy(engine, name, &left).await?;
             printer.note(&format!("{run}: removing what it left, which never ran"));
         }
         Leftover::InFlight(old) => match ending(engine, old).await? {
@@ -64,25 +64,6 @@ pub async fn put_right(
     }
     recover(engine, &left).await?;
     Ok(stays)
-}
-
-/// A container with `--rm` vanishes when its machine loses power, maybe before an earlier run had a
-/// copy of it: then the successor that never ran is all that is left, and holds its volumes.
-async fn refuse_the_last(engine: &Engine, name: &str, left: &[Leftover]) -> Result<(), ShownError> {
-    let Some(Leftover::Unused(next)) = left.first() else {
-        return Ok(());
-    };
-    let next = next_name(next);
-    match engine.inspect_named(name).await {
-        Ok(_) => Ok(()),
-        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "\"{name}\" is gone, and what an earlier run made to take its place never ran: \"{next}\""
-        ))
-        .hinted(format!(
-            "look at it with `docker-inspect-run {next}`; `docker rename {next} {name}` and `docker start {name}` put it in its place"
-        ))),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// A run that began on another machine may still be at work there: whether it is over only a

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use base::error::ShownError;
+use base::error::{Kind, ShownError};
 use containers::docker::{Engine, Environment, resolve};
-use containers::inspect::{EngineFacts, Source, parse_containers, parse_images};
-use serde_json::Value;
+use containers::inspect::{MAX_SAVED_BYTES, Source, parse_containers, parse_images};
 
 use crate::args::{Cli, EngineArgs, Input};
 
@@ -46,10 +46,10 @@ pub fn is_saved(input: &Input) -> bool {
 pub async fn other(cli: &Cli, source: &Source, name: &str) -> Result<Source, ShownError> {
     if let Some(file) = cli.input.file.as_deref().filter(|file| !is_stdin(file)) {
         let own = source.container.get("Id");
-        let all = from_text(&read(file)?, &quoted(file), &cli.input)?;
+        let all = from_file(file, &cli.input)?;
         let found = all
             .into_iter()
-            .find(|other| other.container.get("Id") != own && is_named(&other.container, name));
+            .find(|other| other.container.get("Id") != own && other.is_named(name));
         if let Some(found) = found {
             return Ok(found);
         }
@@ -58,105 +58,74 @@ pub async fn other(cli: &Cli, source: &Source, name: &str) -> Result<Source, Sho
 }
 
 fn saved(input: &Input) -> Result<Vec<Source>, ShownError> {
-    let file = input.file.as_deref().filter(|file| !is_stdin(file));
-    let (text, origin) = match file {
-        Some(file) => (read(file)?, quoted(file)),
-        None => (read_stdin()?, "stdin".to_owned()),
-    };
-    let mut sources = from_text(&text, &origin, input)?;
+    let file = input.file.as_deref().unwrap_or(Path::new("-"));
+    let origin = origin(file);
+    let mut sources = from_file(file, input)?;
     let names: Vec<&String> = input
         .containers
         .iter()
         .filter(|name| *name != "-")
         .collect();
     for name in &names {
-        if !sources.iter().any(|one| is_named(&one.container, name)) {
+        if !sources.iter().any(|one| one.is_named(name)) {
             return Err(ShownError::unknown(format!(
                 "{origin} has no container \"{name}\""
             )));
         }
     }
     if !names.is_empty() {
-        sources.retain(|one| names.iter().any(|name| is_named(&one.container, name)));
+        sources.retain(|one| names.iter().any(|name| one.is_named(name)));
     }
     if input.image_file.is_some() && sources.iter().all(|source| source.image.is_none()) {
         return Err(ShownError::failed(format!(
             "the image file is of another image than the container's {}",
             sources
                 .first()
-                .map(|source| text_of(&source.container, "Image"))
+                .and_then(|source| source.container["Image"].as_str())
                 .unwrap_or_default()
         )));
     }
     Ok(sources)
 }
 
-/// All containers of a saved text, with the images beside them and in `--image-file`.
-fn from_text(text: &str, origin: &str, input: &Input) -> Result<Vec<Source>, ShownError> {
-    let (containers, mut images) = parse_containers(text, origin)?;
-    if let Some(file) = &input.image_file {
-        images.extend(parse_images(&read(file)?, &quoted(file))?);
-    }
-    // Containers refer to each other by ID.
-    let names = containers.iter().map(|container| {
-        let name = text_of(container, "Name").trim_start_matches('/');
-        (text_of(container, "Id").to_owned(), Value::from(name))
-    });
-    let names: serde_json::Map<String, Value> = names.collect();
-    let sources = containers.into_iter().map(|container| {
-        let id = container.get("Image").and_then(Value::as_str);
-        let image = images
-            .iter()
-            .find(|image| image.get("Id").and_then(Value::as_str) == id);
-        Source {
-            image: image.cloned(),
-            engine: EngineFacts::default(),
-            container,
-            names: names.clone(),
-            ..Source::default()
-        }
-    });
-    Ok(sources.collect())
+/// All containers in a file, with the images in it and in `--image-file`.
+fn from_file(file: &Path, input: &Input) -> Result<Vec<Source>, ShownError> {
+    let images = match &input.image_file {
+        Some(file) => parse_images(&read(file)?, &origin(file))?,
+        None => Vec::new(),
+    };
+    Ok(parse_containers(&read(file)?, &origin(file), &images)?)
 }
 
 fn is_stdin(file: &Path) -> bool {
     file == Path::new("-")
 }
 
-fn quoted(file: &Path) -> String {
-    format!("\"{}\"", file.display())
+fn origin(file: &Path) -> String {
+    if is_stdin(file) {
+        "stdin".to_owned()
+    } else {
+        format!("\"{}\"", file.display())
+    }
 }
 
-fn text_of<'a>(object: &'a Value, key: &str) -> &'a str {
-    object.get(key).and_then(Value::as_str).unwrap_or_default()
-}
-
-fn is_named(container: &Value, name: &str) -> bool {
-    text_of(container, "Name").trim_start_matches('/') == name.trim_start_matches('/')
-        || (name.len() >= 4 && text_of(container, "Id").starts_with(name))
-}
-
-fn read(file: &Path) -> Result<String, ShownError> {
-    let bytes = std::fs::read(file).map_err(|error| {
-        ShownError::usage(format!("cannot read {}", quoted(file))).caused_by(error)
-    })?;
-    decode(bytes, &quoted(file))
-}
-
-fn read_stdin() -> Result<String, ShownError> {
+/// Reads one byte more than the limit, which is enough for the parser to refuse the input.
+fn read(file: &Path) -> Result<Vec<u8>, ShownError> {
+    let limit = MAX_SAVED_BYTES as u64 + 1;
     let mut bytes = Vec::new();
-    std::io::stdin()
-        .read_to_end(&mut bytes)
-        .map_err(|error| ShownError::failed("cannot read stdin").caused_by(error))?;
-    decode(bytes, "stdin")
-}
-
-fn decode(bytes: Vec<u8>, origin: &str) -> Result<String, ShownError> {
-    let not_text = |_| {
-        ShownError::failed(format!("{origin} is not UTF-8 text"))
-            .hinted("save it with `docker inspect CONTAINER >FILE` in a shell that changes nothing")
+    let (result, kind) = if is_stdin(file) {
+        (
+            std::io::stdin().take(limit).read_to_end(&mut bytes),
+            Kind::Failed,
+        )
+    } else {
+        (
+            File::open(file).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
+            Kind::Usage,
+        )
     };
-    let text = String::from_utf8(bytes).map_err(not_text)?;
-    // Some editors and shells put a mark before it.
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    result.map_err(|error| {
+        ShownError::new(kind, format!("cannot read {}", origin(file))).caused_by(error)
+    })?;
+    Ok(bytes)
 }

@@ -5,18 +5,15 @@
 mod alone;
 mod args;
 mod ask;
-mod chosen_ports;
 mod completion;
 mod diff;
 mod earlier_run;
 mod exit;
 mod gather;
 mod install;
-mod manager;
 mod name_cache;
 mod names;
 mod new_image;
-mod own_files;
 mod plugin_call;
 #[cfg(unix)]
 mod plugin_socket;
@@ -25,7 +22,6 @@ mod recreate;
 mod remove_old;
 mod run;
 mod signals;
-mod visible;
 
 pub use names::{KUBECTL_FILE, NAMES};
 pub use run::{command, run};

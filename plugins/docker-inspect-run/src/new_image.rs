@@ -3,15 +3,13 @@
 use base::error::ShownError;
 use cli::output::Printer;
 use containers::docker::{Engine, EngineError};
-use containers::inspect::{Changes, Difference, diff, with_image};
-
-use crate::print::Prepared;
+use containers::inspect::{Changes, Difference, EditedContainer, diff, with_image};
 
 /// `--image`: what the container gets from the new image in place of the old one's, as far as the
 /// engine has it. The differences are those that the image alone makes.
 pub async fn apply(
     engine: &Engine,
-    prepared: &mut Prepared,
+    prepared: &mut EditedContainer,
     changes: &Changes,
     printer: Printer,
 ) -> Result<Vec<Difference>, ShownError> {

@@ -3,47 +3,11 @@
 use base::error::ShownError;
 use cli::output::Printer;
 use containers::inspect::{
-    Changed, Changes, Loss, Request, RunSpec, ShellStyle, Source, Verb, argv, change_request,
-    change_source, compose, mask_entry, mask_field, mask_text, redact, run_spec, shell,
+    Changed, EditedContainer, InspectError, Loss, Request, RunSpec, ShellStyle, Source, Verb, argv,
+    compose, mask_entry, mask_text, prepare, redact, run_spec, shell, visible, visible_json,
 };
-use serde_json::Value;
 
 use crate::args::{Cli, Format};
-use crate::visible::{json, visible};
-
-/// One container on its way to text.
-pub struct Prepared {
-    /// What was asked for, with the changes.
-    pub request: Request,
-    /// The container's data with the changes.
-    pub source: Source,
-    /// What was changed.
-    pub changed: Vec<Changed>,
-}
-
-/// Applies the changes. Pure.
-pub fn prepare(
-    mut source: Source,
-    changes: &Changes,
-    fresh_volumes: bool,
-) -> Result<Prepared, ShownError> {
-    let mut changed = change_source(&mut source, changes)?;
-    let mut request = Request::from_source(&source);
-    if fresh_volumes {
-        request.fresh_volumes(&source);
-    } else {
-        request.keep_volumes();
-    }
-    if changes.image.is_some() {
-        request.keep_published(&source);
-    }
-    changed.extend(change_request(&mut request, changes));
-    Ok(Prepared {
-        request,
-        source,
-        changed,
-    })
-}
 
 /// Prints the commands of the containers.
 pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), ShownError> {
@@ -54,11 +18,17 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
     let mut requests = Vec::new();
     for source in sources {
         let engine = source.engine.clone();
-        let Prepared {
+        let EditedContainer {
             mut request,
             changed,
             ..
-        } = prepare(source, &changes, cli.output.fresh_volumes)?;
+        } = match prepare(source, &changes, cli.output.fresh_volumes) {
+            Err(error @ InspectError::NoImage { .. }) if many && !cli.output.strict => {
+                printer.warning(&format!("{error}; it is skipped"));
+                continue;
+            }
+            result => result?,
+        };
         say_changes(&changed, printer);
         if cli.output.redact {
             let count = redact(&mut request);
@@ -115,7 +85,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
     match cli.output.output {
         Format::Argv => {
             spec.fit(!cli.output.create);
-            json(&argv(spec, cli.output.create), false)
+            visible_json(&argv(spec, cli.output.create), false)
         }
         Format::Json => {
             // The whole request: what a command cannot say is no loss to it.
@@ -139,7 +109,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
                     harmless: false,
                 });
             }
-            json(&request.body(all_networks), true)
+            visible_json(&request.body(all_networks), true)
         }
         _ => {
             let style = ShellStyle {
@@ -182,17 +152,4 @@ fn say_losses(losses: &[(String, Loss)], printer: Printer) {
             printer.warning(&line);
         }
     }
-}
-
-/// The value of a field for a person.
-pub fn shown(field: &str, value: &Option<String>, redact: bool) -> String {
-    value.as_deref().map_or_else(
-        || "(absent)".to_owned(),
-        |text| match serde_json::from_str::<Value>(text) {
-            Ok(value) if redact => json(&mask_field(field, &value), false),
-            Ok(value) => json(&value, false),
-            Err(_) if redact => visible(&mask_text(text)),
-            Err(_) => visible(text),
-        },
-    )
 }

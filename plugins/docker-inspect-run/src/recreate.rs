@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use cli::output::{Printer, Steps};
-use containers::docker::recreate::{Plan, dependents, leftovers, parse_in_flight, recreate as act};
-use containers::docker::{Engine, EngineError};
-use containers::inspect::{Changes, InspectError, Source, change_source};
+use containers::docker::Engine;
+use containers::docker::recreate::{
+    Plan, check_owner, chosen_ports, dependents, is_done, own_files, own_name, recreate as act,
+};
+use containers::inspect::{Changes, Source, prepare, visible};
 use serde_json::Value;
 
 use crate::args::Cli;
-use crate::chosen_ports::chosen_ports;
-use crate::diff::line;
-use crate::print::{prepare, say_changes};
-use crate::visible::visible;
-use crate::{alone, ask, earlier_run, gather, manager, new_image, own_files, signals};
+use crate::print::say_changes;
+use crate::{alone, ask, earlier_run, gather, new_image, signals};
 
 /// `--recreate`.
 pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
@@ -38,7 +37,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     };
     let _alone = alone::take(&identity(&engine.info().await?, engine.host()), &name)?;
     let stays = earlier_run::put_right(&engine, &name, cli, asking, &stop).await?;
-    if stays && is_done(&engine, &name, cli, &changes).await? {
+    if stays && is_done(&engine, &name, &changes).await? {
         printer.note("the earlier run had made this change");
         let name = cli.change.name.as_ref().unwrap_or(&name);
         printer.data(&format!("container/{name} recreated"));
@@ -46,7 +45,9 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let found = engine.inspect_named(&name).await?;
     let source = engine.source(text(&found, "Id")).await?;
-    manager::check(&source.container, cli.act.remove_old, printer)?;
+    if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
+        printer.warning(&visible(&warning));
+    }
     let plan = plan(&engine, cli, source.clone(), &changes, asking).await?;
     refuse_references(&engine, &source, cli, printer).await?;
     describe(&plan, asking);
@@ -79,36 +80,6 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     Ok(())
 }
 
-/// Whether the very same command has done its work before it broke off: what it was to take away is gone,
-/// and the old name, too, where it was to give another one.
-async fn is_done(
-    engine: &Engine,
-    name: &str,
-    cli: &Cli,
-    changes: &Changes,
-) -> Result<bool, ShownError> {
-    let found = match engine.inspect_named(name).await {
-        Ok(found) => found,
-        Err(EngineError::NotFound { .. }) => return Ok(cli.change.name.is_some()),
-        Err(error) => return Err(error.into()),
-    };
-    let mut source = engine.source(text(&found, "Id")).await?;
-    let changed = change_source(&mut source, changes);
-    Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
-}
-
-/// The container's name, also where an earlier run has renamed it.
-async fn own_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
-    // First: without the container of that name the engine takes it for the beginning of an ID, and
-    // `db` may be another one's.
-    if !leftovers(engine, container).await?.is_empty() {
-        return Ok(container.to_owned());
-    }
-    let found = engine.inspect_container(container).await?;
-    let name = text(&found, "Name").trim_start_matches('/');
-    Ok(parse_in_flight(name).map_or_else(|| name.to_owned(), |old| old.name))
-}
-
 fn text<'a>(object: &'a Value, key: &str) -> &'a str {
     object.get(key).and_then(Value::as_str).unwrap_or_default()
 }
@@ -134,7 +105,7 @@ async fn plan(
     let mut prepared = prepare(source, changes, cli.output.fresh_volumes)?;
     say_changes(&prepared.changed, printer);
     for difference in new_image::apply(engine, &mut prepared, changes, printer).await? {
-        printer.note(&format!("by the new image: {}", line(&difference, true)));
+        printer.note(&format!("by the new image: {}", difference.line));
     }
     let mut request = prepared.request;
     for loss in &request.losses {
@@ -185,7 +156,7 @@ async fn warn_of_own_files(
     printer: Printer,
 ) -> Result<(), ShownError> {
     const SHOWN: usize = 5;
-    let files = own_files::own_files(&engine.changed_files(&plan.old_id).await?, container);
+    let files = own_files(&engine.changed_files(&plan.old_id).await?, container);
     let shown: Vec<String> = files.iter().take(SHOWN).map(|path| visible(path)).collect();
     if files.is_empty() {
         return Ok(());

@@ -104,8 +104,12 @@ impl Engine {
         match reply.api_version {
             Some(newest) if newest > INSPECT_API => {
                 let path = format!("/v{INSPECT_API}{path}");
-                let json = self.get_json(&path).await?;
-                Ok(Reply { json, ..reply })
+                match self.get_json(&path).await {
+                    Ok(json) => Ok(Reply { json, ..reply }),
+                    // The engine's `min-api-version` is higher. Its newest API lacks only that field.
+                    Err(EngineError::ApiVersion { .. }) => Ok(reply),
+                    Err(error) => Err(error),
+                }
             }
             _ => Ok(reply),
         }

@@ -25,3 +25,47 @@ pub fn typed_command(request: &Request, facts: &EngineFacts) -> String {
     };
     shell(&spec, style)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn request(host: &Value) -> Request {
+        Request {
+            host_config: host.as_object().cloned().unwrap(),
+            ..Request::default()
+        }
+    }
+
+    #[test]
+    fn a_bind_that_creates_its_source_works_on_old_clients() {
+        let command = |source: &str| {
+            let host = json!({"Mounts": [{"Type": "bind", "Source": source, "Target": "/host", "ReadOnly": true,
+                "BindOptions": {"Propagation": "rslave", "CreateMountpoint": true}}]});
+            typed_command(&request(&host), &EngineFacts::default())
+        };
+        assert!(command("/").contains(" --volume /:/host:ro,rslave "));
+        assert!(command("/a:b").contains(",bind-create-src=true "));
+    }
+
+    #[test]
+    fn a_sysctl_of_one_interface_is_reported_where_the_engine_rejects_it() {
+        let request = request(
+            &json!({"Sysctls": {"net.ipv4.conf.eth0.forwarding": "1", "net.ipv4.conf.all.forwarding": "1"}}),
+        );
+        let engine = |minor| EngineFacts {
+            api: Some((1, minor)),
+            ..EngineFacts::default()
+        };
+        assert!(typed_command(&request, &engine(47)).contains(".eth0."));
+        let command = typed_command(&request, &engine(48));
+        assert!(!command.contains(".eth0.") && command.contains(".all."));
+        let losses = run_spec(&request, &engine(48)).losses;
+        assert!(losses.iter().any(|loss| {
+            loss.why
+                .ends_with("sysctls=net.ipv4.conf.IFNAME.forwarding=1")
+        }));
+    }
+}

@@ -1,59 +1,104 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::Source;
 use super::endpoints;
 use super::json::{at, list, text};
+use super::redact::{mask_command, mask_field};
+use super::render::{visible, visible_json};
+
+/// Appended to the field of a variable that is set more than once.
+const AGAIN: &str = " again";
 
 /// A field in which two containers differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     /// The field, such as `HostConfig.Memory` or `Config.Env[PATH]`.
     pub field: String,
-    /// Its value on the left as JSON; `None` where it is absent.
-    pub left: Option<String>,
-    /// Its value on the right.
-    pub right: Option<String>,
+    /// The difference as one line for a terminal, with secrets masked.
+    pub line: String,
 }
 
-/// What differs between two containers in what was asked for, field by field in a stable order.
-/// IDs and running state are left out.
+/// Compares what was requested for two containers, field by field in a stable order. IDs and
+/// running state are left out.
 pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
-    let (left, right) = (flat(left), flat(right));
-    let mut keys: Vec<&String> = left.keys().chain(right.keys()).collect();
-    keys.sort();
-    keys.dedup();
-    keys.into_iter()
-        .filter(|key| left.get(*key) != right.get(*key))
-        .map(|key| Difference {
-            field: key.clone(),
-            left: left.get(key).cloned(),
-            right: right.get(key).cloned(),
+    let (before, after) = (flat(left), flat(right));
+    let fields: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    fields
+        .into_iter()
+        .filter(|field| before.get(*field) != after.get(*field))
+        .map(|field| Difference {
+            field: field.clone(),
+            line: describe(
+                field,
+                [(left, before.get(field)), (right, after.get(field))],
+            ),
         })
         .collect()
 }
 
-fn flat(source: &Source) -> BTreeMap<String, String> {
+/// Of two lists only the differing middle is shown: etcd's command has thirty words.
+fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
+    let ends = match sides {
+        [
+            (_, Some(Value::Array(left))),
+            (_, Some(Value::Array(right))),
+        ] => common_ends(left, right),
+        _ => None,
+    };
+    let [left, right] = sides
+        .map(|(source, value)| {
+            // Masked before it is cut, because an earlier word can make a later one a secret.
+            let masked = match field {
+                "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value?),
+                _ => mask_field(field.trim_end_matches(AGAIN), value?),
+            };
+            let items = list(&masked);
+            match ends.and_then(|(begin, end)| items.get(begin..items.len().checked_sub(end)?)) {
+                Some([]) => None,
+                Some([one]) => Some(visible_json(one, false)),
+                Some(more) => Some(visible_json(&Value::from(more), false)),
+                None => Some(visible_json(&masked, false)),
+            }
+        })
+        .map(|text| text.unwrap_or_else(|| "(absent)".to_owned()));
+    let index = ends
+        .map(|(begin, _)| format!("[{begin}]"))
+        .unwrap_or_default();
+    format!("{}{index}: {left} -> {right}", visible(field))
+}
+
+/// How many items two lists share at their beginning and at their end; nothing where they share none.
+fn common_ends(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
+    let same = |(left, right): &(&Value, &Value)| left == right;
+    let begin = left.iter().zip(right).take_while(same).count();
+    let rest = left.len().min(right.len()) - begin;
+    let backwards = left.iter().rev().zip(right.iter().rev());
+    let end = backwards.take(rest).take_while(same).count();
+    (begin + end > 0).then_some((begin, end))
+}
+
+fn flat(source: &Source) -> BTreeMap<String, Value> {
     let container = &source.container;
     let mut fields = BTreeMap::new();
-    fields.insert("Name".to_owned(), at(container, "Name").to_string());
-    fields.insert("Image".to_owned(), at(container, "Image").to_string());
+    fields.insert("Name".to_owned(), at(container, "Name").clone());
+    fields.insert("Image".to_owned(), at(container, "Image").clone());
     let short_id = text(at(container, "Id")).get(..12).unwrap_or_default();
     for section in ["Config", "HostConfig"] {
         flatten(section, at(container, section), &mut fields);
     }
-    let hostname = fields.get("Config.Hostname").map(String::as_str);
-    if hostname == Some(&format!("\"{short_id}\"")) {
+    let hostname = fields.get("Config.Hostname").map(text);
+    if hostname == Some(short_id) {
         fields.remove("Config.Hostname");
     }
     for endpoint in endpoints::asked_for(source) {
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
-        fields.insert(name.clone(), "{}".to_owned());
+        fields.insert(name.clone(), serde_json::json!({}));
         for (key, value) in &endpoint.settings {
-            fields.insert(format!("{name}.{key}"), value.to_string());
+            fields.insert(format!("{name}.{key}"), value.clone());
         }
     }
     for mount in list(at(container, "Mounts")) {
@@ -63,14 +108,14 @@ fn flat(source: &Source) -> BTreeMap<String, String> {
             // The path of a volume follows from its name.
             let follows = key == "Source" && text(at(mount, "Type")) == "volume";
             if !value.is_null() && !follows {
-                fields.insert(format!("{name}.{key}"), value.to_string());
+                fields.insert(format!("{name}.{key}"), value.clone());
             }
         }
     }
     fields
 }
 
-fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, String>) {
+fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, Value>) {
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {
@@ -90,12 +135,12 @@ fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, String>) {
                 };
                 let mut field = format!("{name}[{key}]");
                 while fields.contains_key(&field) {
-                    field.push_str(" again");
+                    field.push_str(AGAIN);
                 }
-                fields.insert(field, value.to_string());
+                fields.insert(field, value);
             }
         }
-        other => drop(fields.insert(name.to_owned(), other.to_string())),
+        other => drop(fields.insert(name.to_owned(), other.clone())),
     }
 }
 
@@ -111,6 +156,30 @@ mod tests {
             container,
             ..Source::default()
         }
+    }
+
+    #[test]
+    fn only_the_changed_words_are_shown_and_secrets_never() {
+        for (left, right, expected) in [
+            ("a --x=1 b", "a --x=2 b", r#"[1]: "--x=1" -> "--x=2""#),
+            ("a b", "a x y b", r#"[1]: (absent) -> ["x","y"]"#),
+            ("a a", "a", r#"[1]: "a" -> (absent)"#),
+            ("a", "b", r#": ["a"] -> ["b"]"#),
+            ("--token x", "--token y", r#"[1]: "REDACTED" -> "REDACTED""#),
+            (
+                "-pone db",
+                "-ptwo db",
+                r#"[0]: "-pREDACTED" -> "-pREDACTED""#,
+            ),
+        ] {
+            let [left, right] = [left, right].map(|command| source(json!({"Entrypoint": ["mysqldump"], "Cmd": Value::from_iter(command.split(' '))})));
+            assert_eq!(diff(&left, &right)[0].line, format!("Config.Cmd{expected}"));
+        }
+        let twice = source(json!({"Env": ["DB_PW=a", "DB_PW=b"]}));
+        assert_eq!(
+            diff(&source(json!({"Env": ["DB_PW=a"]})), &twice)[0].line,
+            r#"Config.Env[DB_PW] again: (absent) -> "REDACTED""#
+        );
     }
 
     #[test]

@@ -29,6 +29,16 @@ pub enum InspectError {
         /// `an image, not of a container`.
         what: &'static str,
     },
+    #[error("{origin} is not UTF-8 or UTF-16 text")]
+    NotText { origin: String },
+    #[error("{origin} is larger than the limit of {} MiB", limit_bytes >> 20)]
+    TooLarge { origin: String, limit_bytes: usize },
+    #[error(
+        "{origin} is the output of `crictl inspect`: the kubelet created this container, not `docker run`"
+    )]
+    Crictl { origin: String },
+    #[error("container {name:?} has no image, so `docker run` cannot create it")]
+    NoImage { name: String },
     /// A change that matches nothing.
     #[error("nothing to change: {why}")]
     NoMatch {
@@ -50,17 +60,16 @@ pub enum InspectError {
 impl Explain for InspectError {
     fn kind(&self) -> Kind {
         match self {
-            Self::NotJson { .. } | Self::NotInspect { .. } | Self::WrongThing { .. } => {
-                Kind::Failed
-            }
-            Self::NoMatch { .. } => Kind::Failed,
             Self::BadChange { .. } => Kind::Usage,
+            _ => Kind::Failed,
         }
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::NotJson { .. } | Self::NotInspect { .. } => {
+            Self::Crictl { .. } => Some("show its definition with `kubectl get pod POD --namespace NAMESPACE -o yaml`".to_owned()),
+            Self::NoImage { .. } => Some("it is the infra container of a podman pod, or it was created with --rootfs; `podman inspect --format '{{.Config.CreateCommand}}' CONTAINER` shows its command".to_owned()),
+            Self::NotJson { .. } | Self::NotInspect { .. } | Self::NotText { .. } | Self::TooLarge { .. } => {
                 Some("save it with `docker inspect CONTAINER > container.json`".to_owned())
             }
             Self::WrongThing { what, .. } if what.starts_with("an image") => Some(

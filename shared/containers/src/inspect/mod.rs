@@ -9,6 +9,7 @@ mod build;
 mod change;
 mod csv;
 mod diff;
+mod edit;
 mod endpoints;
 mod error;
 mod json;
@@ -21,8 +22,10 @@ mod redact;
 mod references;
 mod render;
 mod request;
+mod saved;
 mod source;
 mod spec;
+mod system_paths;
 
 pub use build::{run_spec, typed_command};
 pub use change::{
@@ -30,6 +33,7 @@ pub use change::{
     set_start_words, start_words, with_image,
 };
 pub use diff::{Difference, diff};
+pub use edit::{EditedContainer, prepare};
 pub use endpoints::Endpoint;
 pub use error::InspectError;
 pub use made::differing_fields;
@@ -37,7 +41,8 @@ pub use options::option_fields;
 pub use paths::same_path;
 pub use redact::{mask_entry, mask_field, mask_text, redact};
 pub use references::{referred_ids, resolve_references};
-pub use render::{ShellStyle, Verb, argv, compose, shell};
+pub use render::{ShellStyle, Verb, argv, compose, shell, visible, visible_json};
 pub use request::{AnonymousVolume, Request, names_image};
-pub use source::{EngineFacts, Source, parse_containers, parse_images};
+pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};
+pub use source::{EngineFacts, Source};
 pub use spec::{Connect, Loss, Opt, RunSpec, Value as OptValue};

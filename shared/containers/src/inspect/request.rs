@@ -5,10 +5,10 @@ use serde_json::{Map, Value, json};
 use super::endpoints::{self, Endpoint};
 use super::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
 use super::merge::{Words, env_asked_for, strings, words_asked_for};
-use super::options::subtract_system_paths;
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
+use super::system_paths::subtract_system_paths;
 use super::{Source, podman};
 
 /// What was asked for when the container was made: the create request of the Engine API without
@@ -84,7 +84,7 @@ impl Request {
             podman::subtract(&mut request, source);
         }
         resolve_references(&mut request.host_config, &source.names);
-        subtract_system_paths(&mut request);
+        subtract_system_paths(&mut request.host_config);
         request.platform = other_platform(source);
         request
     }
@@ -199,8 +199,8 @@ impl Request {
         }
     }
 
-    /// An exposed port without a binding is published at one that the engine chooses. From API 1.53 on
-    /// it does so for a container that has it, and no more for a new request. podman never does.
+    /// An exposed port without a binding is published at one that the engine chooses. Docker has deprecated
+    /// that, so the request spells it out. podman never does it.
     fn publish_bare_ports(&mut self) {
         let exposed = of(&self.config, "ExposedPorts");
         let bindings = self.host_config.get_mut("PortBindings");
@@ -327,6 +327,14 @@ impl Request {
         let of_host = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
         let of_uts = text(of(host, "UTSMode")) == "host";
         if own(&mode) || of_uts || of_host || hostname == short_id {
+            self.config.shift_remove("Hostname");
+        } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
+            // Saved output does not name the host, so there is nothing to compare with.
+            self.losses.push(Loss {
+                field: "Config.Hostname".to_owned(),
+                why: format!("{hostname:?} is left out, because host networking uses the name of the host; add --hostname if it was set explicitly"),
+                harmless: true,
+            });
             self.config.shift_remove("Hostname");
         }
         if own(&mode) {

@@ -17,11 +17,16 @@
 //! weeks: it stays, and the old one is kept as after any run. A container with `--rm` vanishes when it stops: there step 2 makes a stopped copy of it
 //! without `--rm`, which holds its anonymous volumes by name and stands for the old one.
 
+mod chosen_ports;
 mod dependents;
 mod error;
 mod forward;
+mod interrupted;
+mod kept;
 mod life;
 mod names;
+mod own_files;
+mod owner;
 mod plan;
 mod put_back;
 mod recover;
@@ -29,10 +34,15 @@ mod retry;
 mod stop;
 mod watch;
 
+pub use chosen_ports::chosen_ports;
 pub use dependents::dependents;
 pub use error::RecreateError;
 pub use forward::{Done, recreate};
-pub use names::{InFlight, Next, kept_name, next_name, parse_in_flight, parse_kept};
+pub use interrupted::{is_done, own_name, refuse_last_copy};
+pub use kept::removable;
+pub use names::{InFlight, Next, kept_name, parse_kept};
+pub use own_files::own_files;
+pub use owner::check_owner;
 pub use plan::Plan;
-pub use recover::{Ending, Leftover, ending, leftovers, ran_since, recover};
+pub use recover::{Ending, Leftover, ending, leftovers, recover};
 pub use stop::Stop;

@@ -38,6 +38,17 @@ pub(super) fn takes_sysctl(name: &str) -> bool {
     SYSCTLS.contains(&name) || name.starts_with("net.") || name.starts_with("fs.mqueue.")
 }
 
+/// The name that a sysctl of one interface must have from API 1.48 on, where it is an option of the
+/// endpoint (moby `container_routes.go`, `handleSysctlBC`).
+pub(super) fn interface_sysctl(name: &str) -> Option<String> {
+    match name.splitn(5, '.').collect::<Vec<_>>()[..] {
+        ["net", protocol, group, interface, setting] if interface.starts_with("eth") => {
+            Some(format!("net.{protocol}.{group}.IFNAME.{setting}"))
+        }
+        _ => None,
+    }
+}
+
 pub(super) fn takes_ulimit(name: &str, soft: i64, hard: i64) -> bool {
     ULIMITS.contains(&name) && (hard == -1 || (soft != -1 && soft <= hard))
 }

@@ -24,4 +24,3 @@ pub use families::option_fields;
 pub(super) use families::{emit, unknown_fields};
 pub(super) use health::go_duration;
 pub(super) use mount_csv::unknown_keys;
-pub(super) use security::{MORE_PATHS, subtract_system_paths, system_paths_of};

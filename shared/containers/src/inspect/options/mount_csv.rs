@@ -37,6 +37,24 @@ pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
     for key in unknown_keys(mount) {
         spec.loss(FIELD, format!("--mount has no key for {key} (of {target})"));
     }
+    if flag(at(at(mount, "BindOptions"), "CreateMountpoint")) {
+        // Compose sets this for every short bind with a propagation. Only clients from 29.3 on have
+        // a key for it, but `--volume` creates a missing source on all of them.
+        if let Some(bind) = as_volume(mount) {
+            spec.note(
+                FIELD,
+                format!(
+                    "{target} is printed as --volume, which also creates a missing source directory"
+                ),
+            );
+            spec.option("--volume", bind, FIELD);
+            return;
+        }
+        spec.note(
+            FIELD,
+            format!("bind-create-src (of {target}) needs Docker client 29.3 or later"),
+        );
+    }
     let fields = fields(mount, recursive_key);
     for field in &fields {
         let value = field
@@ -54,6 +72,30 @@ pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
         Ok(record) => spec.option("--mount", record, FIELD),
         Err(why) => spec.loss(FIELD, why),
     }
+}
+
+/// A bind mount as `SOURCE:TARGET:OPTIONS`, if that form can express all of it.
+fn as_volume(mount: &Value) -> Option<String> {
+    let bind = at(mount, "BindOptions");
+    let (source, target) = (text(at(mount, "Source")), text(at(mount, "Target")));
+    let has_more = pairs(bind)
+        .into_iter()
+        .any(|(key, value)| !matches!(key, "Propagation" | "CreateMountpoint") && !is_empty(value));
+    if has_more || !source.starts_with('/') || source.contains(':') || target.contains(':') {
+        return None;
+    }
+    let access = if flag(at(mount, "ReadOnly")) {
+        "ro"
+    } else {
+        "rw"
+    };
+    let mut options = vec![
+        access,
+        text(at(bind, "Propagation")),
+        text(at(mount, "Consistency")),
+    ];
+    options.retain(|option| !matches!(*option, "" | "default"));
+    Some(format!("{source}:{target}:{}", options.join(",")))
 }
 
 /// What of a mount no key of `--mount` says.

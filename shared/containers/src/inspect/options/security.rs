@@ -8,9 +8,9 @@ use super::client;
 use super::families::Family;
 use super::identity::key_value;
 use super::view::View;
-use crate::inspect::Request;
-use crate::inspect::json::{flag, of, pairs, text, texts};
+use crate::inspect::json::{flag, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
+use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
 
 pub(super) const FAMILY: Family = Family {
     fields: &[
@@ -71,7 +71,15 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     for (key, value) in pairs(view.host("Sysctls")) {
         let field = "HostConfig.Sysctls";
-        if client::takes_sysctl(key) {
+        if view.facts.speaks(1, 48)
+            && !view.facts.podman
+            && let Some(generic) = client::interface_sysctl(key)
+        {
+            spec.loss(field, format!(
+                "this engine rejects {key} in --sysctl, so it is left out; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
+                text(value)
+            ));
+        } else if client::takes_sysctl(key) {
             key_value("--sysctl", field, key, text(value), spec);
         } else {
             spec.loss(field, format!("docker refuses the name {key:?}"));
@@ -102,7 +110,7 @@ fn security_option(value: &str, spec: &mut RunSpec) {
 
 /// `systempaths=unconfined` is the client's: it sends two empty lists instead of none.
 fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
-    let paths = system_paths_of(view.request);
+    let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {
         spec.option(
             "--security-opt",
@@ -118,125 +126,10 @@ fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-pub(in crate::inspect) const MORE_PATHS: &str =
-    "it has paths beside those that engines are known to set, and no option sets single ones";
-
-/// What `MaskedPaths` and `ReadonlyPaths` say beside the engine's own lists.
-#[derive(Default)]
-pub(in crate::inspect) struct SystemPaths {
-    /// Both are empty lists.
-    pub(in crate::inspect) unconfined: bool,
-    /// The fields that another client chose: without paths that every engine has in them.
-    pub(in crate::inspect) single: Vec<&'static str>,
-    /// The fields with more than is known: a client's, or a newer engine's own.
-    pub(in crate::inspect) more: Vec<&'static str>,
-}
-
-/// The engine's own lists since 18.09 (moby `oci/defaults.go`), which later versions only add to.
-const MASKED: [&str; 7] = [
-    "/proc/acpi",
-    "/proc/kcore",
-    "/proc/keys",
-    "/proc/latency_stats",
-    "/proc/timer_list",
-    "/proc/scsi",
-    "/sys/firmware",
-];
-const READONLY: [&str; 5] = [
-    "/proc/bus",
-    "/proc/fs",
-    "/proc/irq",
-    "/proc/sys",
-    "/proc/sysrq-trigger",
-];
-/// What later or other versions have beside them.
-const ALSO: [&str; 8] = [
-    "/proc/asound",
-    "/proc/interrupts",
-    "/proc/sched_debug",
-    "/proc/timer_stats",
-    "/sys/dev/block",
-    "/sys/devices/virtual/powercap",
-    "/sys/fs/selinux",
-    "/sys/devices/system/cpu/cpu",
-];
-
-/// Leaves out the engine's own lists: another engine has others, which are right for it.
-pub(in crate::inspect) fn subtract_system_paths(request: &mut Request) {
-    let said = system_paths_of(request);
-    if said.unconfined {
-        return;
-    }
-    for (field, key) in [
-        ("HostConfig.MaskedPaths", "MaskedPaths"),
-        ("HostConfig.ReadonlyPaths", "ReadonlyPaths"),
-    ] {
-        let special = said.single.contains(&field) || said.more.contains(&field);
-        if let Some(value) = request.host_config.get_mut(key).filter(|_| !special) {
-            *value = Value::Null;
-        }
-    }
-}
-
-pub(in crate::inspect) fn system_paths_of(request: &Request) -> SystemPaths {
-    let host = |key: &str| of(&request.host_config, key);
-    let (masked, readonly) = (host("MaskedPaths"), host("ReadonlyPaths"));
-    let is_empty_list = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
-    let mut found = SystemPaths {
-        unconfined: is_empty_list(masked) && is_empty_list(readonly),
-        ..SystemPaths::default()
-    };
-    for (field, value, own) in [
-        ("HostConfig.MaskedPaths", masked, &MASKED[..]),
-        ("HostConfig.ReadonlyPaths", readonly, &READONLY),
-    ] {
-        if found.unconfined || value.is_null() {
-            continue;
-        }
-        let paths = texts(value);
-        let is_known =
-            |path: &&str| own.contains(path) || ALSO.iter().any(|also| path.starts_with(also));
-        let of_kernel = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
-        if !own.iter().all(|path| paths.contains(path)) || !paths.iter().all(of_kernel) {
-            found.single.push(field);
-        } else if !paths.iter().all(is_known) {
-            found.more.push(field);
-        }
-    }
-    found
-}
-
 fn cgroup_namespace(view: &View<'_>, spec: &mut RunSpec) {
     let mode = text(view.host("CgroupnsMode"));
     let default = view.facts.cgroup_namespace(flag(view.host("Privileged")));
     if !mode.is_empty() && mode != default {
         spec.option("--cgroupns", mode, "HostConfig.CgroupnsMode");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_paths_that_somebody_chose_are_asked_for() {
-        let left = |masked: Value, readonly: Value| {
-            let host = json!({ "MaskedPaths": masked, "ReadonlyPaths": readonly });
-            let mut request = Request {
-                host_config: host.as_object().cloned().unwrap_or_default(),
-                ..Request::default()
-            };
-            subtract_system_paths(&mut request);
-            let of = |key| request.host_config[key].clone();
-            (of("MaskedPaths"), of("ReadonlyPaths"))
-        };
-        let none = (Value::Null, Value::Null);
-        assert_eq!(left(json!(MASKED), json!(READONLY)), none);
-        assert_eq!(left(Value::Null, Value::Null), none);
-        assert_eq!(left(json!([]), json!([])), (json!([]), json!([])));
-        let chosen = json!(["/proc/kcore"]);
-        assert_eq!(left(chosen.clone(), json!(READONLY)), (chosen, Value::Null));
     }
 }

@@ -8,6 +8,7 @@ mod text;
 mod value;
 mod words;
 
+pub(super) use request::mask_command;
 pub use request::redact;
 pub use text::mask_text;
 pub use value::{mask_entry, mask_field};

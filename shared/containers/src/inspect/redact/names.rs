@@ -4,6 +4,9 @@ const SECRET: &[&str] = &[
     "password",
     "passwd",
     "passphrase",
+    "passcode",
+    "passwort",
+    "pswd",
     "pwd",
     "secret",
     "token",
@@ -27,7 +30,11 @@ const SECRET: &[&str] = &[
 
 /// The same as whole words of a name: inside others they mean nothing (`author`, `compass`).
 const SECRET_WORDS: &[&str] = &[
-    "pass",
+    "pat",
+    "pin",
+    "psk",
+    "psw",
+    "salt",
     "auth",
     "authorization",
     "cookie",
@@ -36,6 +43,9 @@ const SECRET_WORDS: &[&str] = &[
     "sig",
 ];
 
+/// Words that end in "pass" and are not a password, unlike `dbpass` and `storepass`.
+const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "overpass"];
+
 /// Last words of names whose values only say where something is.
 const PLACES: &[&str] = &["file", "path", "dir", "folder"];
 
@@ -43,7 +53,7 @@ const PLACES: &[&str] = &["file", "path", "dir", "folder"];
 pub(super) fn is_secret(name: &str) -> bool {
     let apart = words_apart(name);
     let words: Vec<&str> = apart
-        .split(|c: char| !c.is_alphanumeric())
+        .split(|c: char| !c.is_alphabetic())
         .filter(|word| !word.is_empty())
         .collect();
     let last = words.last().copied().unwrap_or_default();
@@ -54,6 +64,9 @@ pub(super) fn is_secret(name: &str) -> bool {
     }
     SECRET.iter().any(|part| name.contains(part))
         || words.iter().any(|word| SECRET_WORDS.contains(word))
+        || words.iter().any(|word| {
+            word.ends_with("pw") || (word.ends_with("pass") && !NOT_PASSWORDS.contains(word))
+        })
         || last == "key"
 }
 
@@ -81,6 +94,13 @@ mod tests {
             "DB_PASSWORD",
             "--api-key",
             "MYSQL_PASS",
+            "REDIS_PW",
+            "LDAP_ROOTPW",
+            "DBPASS",
+            "DB_PASS2",
+            "NEXUS_PSW",
+            "VPN_IPSEC_PSK",
+            "-storepass",
             "SSH_KEY",
             "Authorization",
             "app.secret",
@@ -101,6 +121,8 @@ mod tests {
             "TOKEN_FILE",
             "PWD",
             "COMPASS",
+            "PROXY_BYPASS",
+            "PGPASSFILE",
             "KEYBOARD",
             "tokenPath",
             "MONKEY",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::value::{mask_field, mask_words};
 use crate::inspect::Request;
@@ -9,9 +9,13 @@ use crate::inspect::json::{at, list, of, texts};
 /// Masks what looks like a secret in every field, also in those that are new to this program.
 /// Returns how many places.
 pub fn redact(request: &mut Request) -> usize {
-    let mut count = mask_command(&mut request.config);
+    let entrypoint = of(&request.config, "Entrypoint").clone();
+    let mut count = 0;
     let mut mask = |field: &str, value: &mut Value| {
-        let new = mask_field(field, value);
+        let new = match field {
+            "Config.Cmd" => mask_command(&entrypoint, value),
+            _ => mask_field(field, value),
+        };
         count += changed(value, &new);
         *value = new;
     };
@@ -31,22 +35,14 @@ pub fn redact(request: &mut Request) -> usize {
     count
 }
 
-/// Masks the words behind an entrypoint, which says what their options are.
-fn mask_command(config: &mut Map<String, Value>) -> usize {
-    let entrypoint = texts(of(config, "Entrypoint"));
-    let entrypoint: Vec<String> = entrypoint.into_iter().map(str::to_owned).collect();
-    let begin = entrypoint.len();
-    let Some(Value::Array(command)) = config.get_mut("Cmd") else {
-        return 0;
-    };
-    let words = entrypoint.iter().map(String::as_str);
-    let masked = mask_words(words.chain(command.iter().filter_map(Value::as_str)));
-    let old = command.clone();
-    *command = masked.into_iter().skip(begin).map(Value::from).collect();
-    old.iter()
-        .zip(command)
-        .filter(|(old, new)| old != new)
-        .count()
+/// Masks `Config.Cmd`. The entrypoint decides what its options mean, such as `-p` for `mysql`.
+pub(in crate::inspect) fn mask_command(entrypoint: &Value, command: &Value) -> Value {
+    if !command.is_array() {
+        return mask_field("Config.Cmd", command);
+    }
+    let entrypoint = texts(entrypoint);
+    let masked = mask_words(entrypoint.iter().copied().chain(texts(command)));
+    masked.into_iter().skip(entrypoint.len()).collect()
 }
 
 /// In how many places two values of the same shape differ.

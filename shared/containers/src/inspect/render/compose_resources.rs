@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::compose::File;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
-use crate::inspect::options::{MORE_PATHS, device_word, system_paths_of};
+use crate::inspect::options::device_word;
+use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
 use crate::inspect::{EngineFacts, Request};
 
 /// Numbers and texts that Compose takes as the engine stores them.
@@ -124,7 +125,7 @@ fn security(request: &Request, file: &mut File) {
             "compose takes a seccomp profile from a file only",
         );
     }
-    let paths = system_paths_of(request);
+    let paths = system_paths_of(&request.host_config);
     if paths.unconfined {
         options.push(json!("systempaths=unconfined"));
     }

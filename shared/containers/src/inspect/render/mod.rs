@@ -7,8 +7,10 @@ mod compose;
 mod compose_resources;
 mod compose_volumes;
 mod shell;
+mod visible;
 mod yaml;
 
 pub use argv::argv;
 pub use compose::compose;
 pub use shell::{ShellStyle, Verb, shell};
+pub use visible::{visible, visible_json};

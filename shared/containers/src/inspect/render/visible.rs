@@ -17,7 +17,7 @@ pub fn visible(text: &str) -> String {
 }
 
 /// JSON with everything escaped that a terminal could act on.
-pub fn json(value: &Value, pretty: bool) -> String {
+pub fn visible_json(value: &Value, pretty: bool) -> String {
     let text = if pretty {
         format!("{value:#}")
     } else {

@@ -3,13 +3,12 @@
 //! Containers that somebody else makes and would make again, or start.
 
 use base::error::ShownError;
-use cli::output::Printer;
 use serde_json::Value;
 
-/// Refuses a container that an orchestrator would take for lost or replace; says of one that a
-/// file describes that the file stays as it is. One of docker compose is refused unless the old one
+/// Refuses a container that an orchestrator would take for lost or replace; returns a warning
+/// for one that a file describes. One of docker compose is refused unless the old one
 /// is removed at the end: it has the project's labels, which no engine can take from it.
-pub fn check(container: &Value, removes_old: bool, printer: Printer) -> Result<(), ShownError> {
+pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String>, ShownError> {
     let label = |name: &str| {
         container
             .pointer("/Config/Labels")
@@ -37,9 +36,7 @@ pub fn check(container: &Value, removes_old: bool, printer: Printer) -> Result<(
     }
     // docker compose attaches all that it makes, also with `up --detach`.
     if in_foreground(container) && label("com.docker.compose.project").is_none() {
-        printer.warning(
-            "it was made to run in the foreground: where a systemd unit holds it, that sees it end and makes its own again, in the new one's place; change the unit then",
-        );
+        return Ok(Some("it was made to run in the foreground: where a systemd unit holds it, that sees it end and makes its own again, in the new one's place; change the unit then".to_owned()));
     }
     // What `docker compose run` makes is nobody's to start again.
     let once = label("com.docker.compose.oneoff") == Some("True");
@@ -53,11 +50,11 @@ pub fn check(container: &Value, removes_old: bool, printer: Printer) -> Result<(
             ));
         }
         let files = label("com.docker.compose.project.config_files").unwrap_or("its file");
-        printer.warning(&format!(
+        return Ok(Some(format!(
             "it was made by docker compose (project \"{project}\", {files}): change it there too, or the next `up` takes the change back"
-        ));
+        )));
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Whether it runs and a client may hold it: a unit with `docker run` without `--detach`, a terminal.
@@ -74,27 +71,26 @@ mod tests {
 
     #[test]
     fn what_an_orchestrator_makes_is_refused() {
-        let printer = Printer::new(true, true);
         let with = |labels| json!({ "Config": { "Labels": labels } });
         for labels in [
             json!({"com.docker.swarm.task.id": "x", "com.docker.swarm.service.name": "web"}),
             json!({"io.kubernetes.pod.name": "etcd-n1", "io.kubernetes.pod.namespace": "kube-system"}),
         ] {
             assert!(
-                check(&with(labels.clone()), true, printer).is_err(),
+                check_owner(&with(labels.clone()), true).is_err(),
                 "{labels}"
             );
         }
         let of_compose = with(json!({"com.docker.compose.project": "p"}));
-        assert!(check(&of_compose, false, printer).is_err());
-        assert!(check(&of_compose, true, printer).is_ok());
+        assert!(check_owner(&of_compose, false).is_err());
+        assert!(check_owner(&of_compose, true).is_ok());
         for labels in [
             json!(null),
             json!({"app": "etcd"}),
             json!({"com.docker.compose.project": "p", "com.docker.compose.oneoff": "True"}),
         ] {
             assert!(
-                check(&with(labels.clone()), false, printer).is_ok(),
+                check_owner(&with(labels.clone()), false).is_ok(),
                 "{labels}"
             );
         }

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks for a run that follows an interrupted one.
+
+use base::error::ShownError;
+
+use super::life::id_of;
+use super::names::{next_name, parse_in_flight};
+use super::recover::{Leftover, leftovers};
+use crate::docker::{Engine, EngineError};
+use crate::inspect::{Changes, InspectError, change_source};
+
+/// Whether the very same command has done its work before it broke off: what it was to take away is gone,
+/// and the old name, too, where it was to give another one.
+pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<bool, ShownError> {
+    let found = match engine.inspect_named(name).await {
+        Ok(found) => found,
+        Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
+        Err(error) => return Err(error.into()),
+    };
+    let mut source = engine.source(id_of(&found)).await?;
+    let changed = change_source(&mut source, changes);
+    Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
+}
+
+/// The container's name, also where an earlier run has renamed it.
+pub async fn own_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
+    // First: without the container of that name the engine takes it for the beginning of an ID, and
+    // `db` may be another one's.
+    if !leftovers(engine, container).await?.is_empty() {
+        return Ok(container.to_owned());
+    }
+    let found = engine.inspect_container(container).await?;
+    let name = found["Name"]
+        .as_str()
+        .unwrap_or_default()
+        .trim_start_matches('/');
+    Ok(parse_in_flight(name).map_or_else(|| name.to_owned(), |old| old.name))
+}
+
+/// A container with `--rm` vanishes when its machine loses power, maybe before an earlier run had a
+/// copy of it: then the successor that never ran is all that is left, and holds its volumes.
+pub async fn refuse_last_copy(
+    engine: &Engine,
+    name: &str,
+    left: &[Leftover],
+) -> Result<(), ShownError> {
+    let Some(Leftover::Unused(next)) = left.first() else {
+        return Ok(());
+    };
+    let next = next_name(next);
+    match engine.inspect_named(name).await {
+        Ok(_) => Ok(()),
+        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
+            "\"{name}\" is gone, and what an earlier run made to take its place never ran: \"{next}\""
+        ))
+        .hinted(format!(
+            "look at it with `docker-inspect-run {next}`; `docker rename {next} {name}` and `docker start {name}` put it in its place"
+        ))),
+        Err(error) => Err(error.into()),
+    }
+}

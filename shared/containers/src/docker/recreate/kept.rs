@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The old containers that earlier runs kept.
+
+use base::error::ShownError;
+use serde_json::Value;
+
+use super::names::parse_kept;
+use super::recover::ran_since;
+use crate::docker::{Engine, EngineError, ListFilter};
+
+/// The names of the old versions of `containers` that are safe to remove.
+pub async fn removable(
+    engine: &Engine,
+    containers: &[String],
+    warn: &dyn Fn(&str),
+) -> Result<Vec<String>, ShownError> {
+    let filter = ListFilter {
+        all: true,
+        ..ListFilter::default()
+    };
+    let list = engine.list_containers(&filter).await?;
+    let mut kept: Vec<(String, String)> = Vec::new();
+    let mine = list.iter().filter_map(kept_one);
+    for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {
+        if ran_since(&engine.inspect_container(&name).await?, &time) {
+            warn(&format!(
+                "\"{name}\" was started again after it had been put aside, so it stays: remove it with `docker rm {name}`"
+            ));
+        } else {
+            kept.push((name, of));
+        }
+    }
+    kept.sort();
+    for (name, of) in &kept {
+        refuse_the_last(engine, name, of).await?;
+    }
+    Ok(kept.into_iter().map(|(name, _)| name).collect())
+}
+
+/// A stopped container that an earlier run kept: its name, whose place was taken, and when. A link to
+/// a container gives it a further name, with a slash in it, anywhere in the list.
+fn kept_one(container: &Value) -> Option<(String, String, String)> {
+    let state = container.get("State").and_then(Value::as_str);
+    if matches!(state, Some("running" | "paused" | "restarting")) {
+        return None;
+    }
+    let names = container.get("Names")?.as_array()?;
+    names.iter().filter_map(Value::as_str).find_map(|name| {
+        let name = name.trim_start_matches('/');
+        let (of, time) = parse_kept(name).filter(|_| !name.contains('/'))?;
+        Some((name.to_owned(), of, time))
+    })
+}
+
+/// Where none is in its place, the kept one is all that still says how the container was made.
+async fn refuse_the_last(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
+    match engine.inspect_named(of).await {
+        Ok(_) => Ok(()),
+        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
+            "there is no container \"{of}\": \"{kept}\" is all that is left of it"
+        ))
+        .hinted(format!(
+            "bring it back with `docker rename {kept} {of}`, or remove it with `docker rm {kept}`"
+        ))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_kept_one_is_found_by_any_of_its_names() {
+        let kept = "/web-before-20261122T100000Z";
+        let found = |names, state| kept_one(&json!({ "Names": names, "State": state }));
+        let own = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
+        let own = Some(own.into());
+        assert_eq!(found(json!(["/app/db", kept]), "exited"), own);
+        for state in ["running", "paused", "restarting"] {
+            assert_eq!(found(json!([kept]), state), None);
+        }
+        assert_eq!(
+            found(json!(["/app/web-before-20261122T100000Z"]), "exited"),
+            None
+        );
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::build::run_spec;
+use super::change::{Changed, Changes, change_request, change_source};
+use super::diff::diff;
+use super::{InspectError, Request, Source, mask_text, visible};
+
+/// A container with the requested changes applied.
+pub struct EditedContainer {
+    /// What was asked for, with the changes.
+    pub request: Request,
+    /// The container's data with the changes.
+    pub source: Source,
+    /// What was changed.
+    pub changed: Vec<Changed>,
+}
+
+/// Applies the changes. Pure.
+pub fn prepare(
+    mut source: Source,
+    changes: &Changes,
+    fresh_volumes: bool,
+) -> Result<EditedContainer, InspectError> {
+    let mut changed = change_source(&mut source, changes)?;
+    let mut request = Request::from_source(&source);
+    if fresh_volumes {
+        request.fresh_volumes(&source);
+    } else {
+        request.keep_volumes();
+    }
+    if changes.image.is_some() {
+        request.keep_published(&source);
+    }
+    changed.extend(change_request(&mut request, changes));
+    if request.image.is_empty() && source.container["Config"]["Image"] == "" {
+        return Err(InspectError::NoImage { name: request.name });
+    }
+    Ok(EditedContainer {
+        request,
+        source,
+        changed,
+    })
+}
+
+impl EditedContainer {
+    /// How the container that the printed command creates would differ from `original`.
+    pub fn differences_from(&self, original: &Source, fresh_volumes: bool) -> Vec<String> {
+        let differences = diff(original, &self.source);
+        let mut lines: Vec<String> = differences.iter().map(|one| one.line.clone()).collect();
+        let request = &self.request;
+        for (field, from, to) in [
+            (
+                "Config.Image",
+                original.container.pointer("/Config/Image"),
+                &request.image,
+            ),
+            ("Name", original.container.get("Name"), &request.name),
+        ] {
+            let from = from.and_then(|value| value.as_str()).unwrap_or_default();
+            let said = differences.iter().any(|one| one.field == field);
+            if !said && from.trim_start_matches('/') != to {
+                lines.push(format!("{field}: {} -> {}", visible(from), visible(to)));
+            }
+        }
+        for volume in request.anonymous_volumes.iter().filter(|_| !fresh_volumes) {
+            lines.push(format!(
+                "Mounts[{}]: the same volume, now by its name {}",
+                visible(&volume.destination),
+                volume.name
+            ));
+        }
+        let spec = run_spec(request, &self.source.engine);
+        for loss in spec.losses {
+            lines.push(format!(
+                "{}: {}",
+                loss.field,
+                visible(&mask_text(&loss.why))
+            ));
+        }
+        lines
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tells the masked and read-only paths that an engine adds from those that a client chose.
+
+use serde_json::{Map, Value};
+
+use super::json::{of, texts};
+
+pub(super) const MORE_PATHS: &str =
+    "it has paths beside those that engines are known to set, and no option sets single ones";
+
+/// What `MaskedPaths` and `ReadonlyPaths` say beside the engine's own lists.
+#[derive(Default)]
+pub(super) struct SystemPaths {
+    /// Both are empty lists.
+    pub(super) unconfined: bool,
+    /// The fields that another client chose: without paths that every engine has in them.
+    pub(super) single: Vec<&'static str>,
+    /// The fields with more than is known: a client's, or a newer engine's own.
+    pub(super) more: Vec<&'static str>,
+}
+
+/// The engine's own lists since 18.09 (moby `oci/defaults.go`), which later versions only add to.
+const MASKED: [&str; 7] = [
+    "/proc/acpi",
+    "/proc/kcore",
+    "/proc/keys",
+    "/proc/latency_stats",
+    "/proc/timer_list",
+    "/proc/scsi",
+    "/sys/firmware",
+];
+const READONLY: [&str; 5] = [
+    "/proc/bus",
+    "/proc/fs",
+    "/proc/irq",
+    "/proc/sys",
+    "/proc/sysrq-trigger",
+];
+/// What later or other versions have beside them.
+const ALSO: [&str; 8] = [
+    "/proc/asound",
+    "/proc/interrupts",
+    "/proc/sched_debug",
+    "/proc/timer_stats",
+    "/sys/dev/block",
+    "/sys/devices/virtual/powercap",
+    "/sys/fs/selinux",
+    "/sys/devices/system/cpu/cpu",
+];
+
+/// Leaves out the engine's own lists: another engine has others, which are right for it.
+pub(super) fn subtract_system_paths(host_config: &mut Map<String, Value>) {
+    let said = system_paths_of(host_config);
+    if said.unconfined {
+        return;
+    }
+    for (field, key) in [
+        ("HostConfig.MaskedPaths", "MaskedPaths"),
+        ("HostConfig.ReadonlyPaths", "ReadonlyPaths"),
+    ] {
+        let special = said.single.contains(&field) || said.more.contains(&field);
+        if let Some(value) = host_config.get_mut(key).filter(|_| !special) {
+            *value = Value::Null;
+        }
+    }
+}
+
+pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
+    let host = |key: &str| of(host_config, key);
+    let (masked, readonly) = (host("MaskedPaths"), host("ReadonlyPaths"));
+    let is_empty_list = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
+    let mut found = SystemPaths {
+        unconfined: is_empty_list(masked) && is_empty_list(readonly),
+        ..SystemPaths::default()
+    };
+    for (field, value, own) in [
+        ("HostConfig.MaskedPaths", masked, &MASKED[..]),
+        ("HostConfig.ReadonlyPaths", readonly, &READONLY),
+    ] {
+        if found.unconfined || value.is_null() {
+            continue;
+        }
+        let paths = texts(value);
+        let is_known =
+            |path: &&str| own.contains(path) || ALSO.iter().any(|also| path.starts_with(also));
+        let of_kernel = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
+        if !own.iter().all(|path| paths.contains(path)) || !paths.iter().all(of_kernel) {
+            found.single.push(field);
+        } else if !paths.iter().all(is_known) {
+            found.more.push(field);
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_paths_that_somebody_chose_are_asked_for() {
+        let left = |masked: Value, readonly: Value| {
+            let host = json!({ "MaskedPaths": masked, "ReadonlyPaths": readonly });
+            let mut host_config = host.as_object().cloned().unwrap_or_default();
+            subtract_system_paths(&mut host_config);
+            let of = |key| host_config[key].clone();
+            (of("MaskedPaths"), of("ReadonlyPaths"))
+        };
+        let none = (Value::Null, Value::Null);
+        assert_eq!(left(json!(MASKED), json!(READONLY)), none);
+        assert_eq!(left(Value::Null, Value::Null), none);
+        assert_eq!(left(json!([]), json!([])), (json!([]), json!([])));
+        let chosen = json!(["/proc/kcore"]);
+        assert_eq!(left(chosen.clone(), json!(READONLY)), (chosen, Value::Null));
+    }
+}
