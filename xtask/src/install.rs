@@ -21,11 +21,11 @@ const SYSTEM: [&str; 2] = ["/usr/local", "/usr"];
 /// `cargo xtask install`
 #[derive(Args, Debug)]
 pub struct Install {
-    /// Install beneath this folder (default: /usr/local for root, else ~/.local)
-    #[arg(long, value_name = "FOLDER")]
+    /// Install under this directory (default: /usr/local for root, else ~/.local)
+    #[arg(long, value_name = "DIR")]
     prefix: Option<PathBuf>,
-    /// Take the programs from this folder instead of building them
-    #[arg(long, value_name = "FOLDER")]
+    /// Take the binaries from this directory instead of building them
+    #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
 }
 
@@ -88,9 +88,7 @@ fn unusable(path: &Path, error: io::Error) -> ShownError {
     let shown =
         ShownError::failed(format!("\"{}\" cannot be written", path.display())).caused_by(error);
     if is_closed {
-        return shown.hinted(
-            "run it as root, or name a folder that you may write to with `--prefix FOLDER`",
-        );
+        return shown.hinted("run it as root, or choose a writable directory with `--prefix DIR`");
     }
     shown
 }
@@ -110,12 +108,12 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
     std::env::home_dir()
         .map(|home| home.join(".local"))
         .ok_or_else(|| {
-            ShownError::usage("the home folder is not known").hinted("give `--prefix FOLDER`")
+            ShownError::usage("the home folder is not known").hinted("give `--prefix DIR`")
         })
 }
 
 fn build(printer: Printer) -> Result<PathBuf, ShownError> {
-    printer.note("building the release programs (some minutes)");
+    printer.note("building the release binaries; this takes a few minutes");
     let mut command = crate::cargo::cargo();
     command
         .current_dir(root())
@@ -137,7 +135,7 @@ fn build(printer: Printer) -> Result<PathBuf, ShownError> {
     if status.success() {
         Ok(root().join("target/release"))
     } else {
-        Err(ShownError::failed("the programs do not build").hinted("see cargo's words above"))
+        Err(ShownError::failed("the programs do not build").hinted("see cargo's output above"))
     }
 }
 
@@ -253,7 +251,7 @@ fn not_found(bin: &Path, path: &OsStr) -> Option<String> {
     let real = |file: &Path| file.canonicalize().ok();
     (real(&first) != real(&bin.join(name))).then(|| {
         format!(
-            "kubectl goes on running \"{}\", which comes first on your PATH",
+            "kubectl will still run \"{}\", which comes first on your PATH",
             first.display()
         )
     })

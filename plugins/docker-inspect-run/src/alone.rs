@@ -25,7 +25,7 @@ pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
         let name = format!("docker-inspect-run/{:016x}", hash(&(engine, container)));
         match SocketAddr::from_abstract_name(name).and_then(|it| UnixListener::bind_addr(&it)) {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
-                ShownError::refused(format!("another run is at work on \"{container}\""))
+                ShownError::refused(format!("another run is in progress for \"{container}\""))
                     .hinted("wait until it is done, then run this again"),
             ),
             // Where the system has no such names, nobody is kept out.

@@ -11,21 +11,20 @@ use containers::inspect::{Changes, parse_name, parse_pair};
 
 const EXAMPLES: &str = "\
 Examples:
-  # The command that made it
+  # Print the command that created a container
   docker-inspect-run etcd
-  # The same with one argument changed, done: the old container is kept beside the new one
+  # Re-create it with one argument changed, and keep the old container
   docker-inspect-run etcd --set-arg initial-cluster-state=existing --recreate
-  # From a saved `docker inspect`, fit for a ticket
+  # Read saved `docker inspect` output and mask secrets
   docker-inspect-run --file inspect.json --redact
 
 Exit codes:
   0 done, 1 failed, 2 wrong usage, 3 refused, 5 stopped by the user";
 
-/// Print the exact `docker run` command that made a container
+/// Print the exact `docker run` command that created a container
 ///
-/// Leaves out what image and engine give by themselves. Changes the command on the way where asked;
-/// compares containers; makes one anew in a container's place and puts the old one back if that
-/// fails.
+/// Defaults of the image and the engine are left out. You can also edit the command, compare two
+/// containers, or re-create a container. If that fails, the old container is restored.
 #[derive(Debug, Parser)]
 #[command(
     name = "docker-inspect-run",
@@ -58,14 +57,14 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make it a docker subcommand: `docker inspectrun`
+    /// Install as the Docker CLI plugin `docker inspectrun`
     #[command(after_help = "Example:\n  docker-inspect-run install-plugin")]
     InstallPlugin {
-        /// Folder to link it into instead of docker's cli-plugins folder of this user
+        /// Plugin directory [default: cli-plugins in your Docker configuration directory]
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
-    /// Print the completion script of a shell, or install the helper that kubectl asks
+    /// Print the completion script of a shell, or install kubectl's completion helper
     #[command(subcommand)]
     Completion(CompletionCommand),
 }
@@ -77,7 +76,7 @@ pub struct Input {
     #[arg(value_name = "CONTAINER")]
     pub containers: Vec<String>,
 
-    /// All containers, stopped ones too
+    /// Select all containers, including stopped ones
     #[arg(short, long, conflicts_with = "containers")]
     pub all: bool,
 
@@ -93,12 +92,11 @@ pub struct Input {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Output")]
 pub struct Output {
-    /// shell: the command; argv: a JSON array of its words; compose: a Compose file;
-    /// json: the create request of the Engine API
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Format::Shell)]
     pub output: Format,
 
-    /// The command on one line
+    /// Print the command on one line
     #[arg(long)]
     pub oneline: bool,
 
@@ -106,7 +104,7 @@ pub struct Output {
     #[arg(long)]
     pub create: bool,
 
-    /// Give anonymous volumes anew instead of keeping their data by name
+    /// Create empty anonymous volumes instead of reusing the existing ones
     #[arg(long)]
     pub fresh_volumes: bool,
 
@@ -114,11 +112,11 @@ pub struct Output {
     #[arg(long)]
     pub redact: bool,
 
-    /// Make it an error when the command cannot say something
+    /// Fail if the command cannot express a setting
     #[arg(long)]
     pub strict: bool,
 
-    /// No notes on stderr, only warnings, errors and what a question is about
+    /// Print only warnings, errors and confirmation prompts on stderr
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -136,13 +134,13 @@ pub enum Format {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Change on the way")]
+#[command(next_help_heading = "Changes")]
 pub struct Change {
     /// Set an argument: --NAME=VALUE, --NAME VALUE or ETCD_NAME=VALUE in the environment
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true)]
     pub set_arg: Vec<String>,
 
-    /// Take an argument away
+    /// Remove an argument
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     pub unset_arg: Vec<String>,
 
@@ -150,7 +148,7 @@ pub struct Change {
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true)]
     pub set_env: Vec<String>,
 
-    /// Take an environment variable away
+    /// Remove an environment variable
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     pub unset_env: Vec<String>,
 
@@ -158,11 +156,11 @@ pub struct Change {
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true)]
     pub set_label: Vec<String>,
 
-    /// Another image
+    /// Use another image
     #[arg(long, value_name = "IMAGE")]
     pub image: Option<String>,
 
-    /// Another name
+    /// Use another container name
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
 }
@@ -193,31 +191,31 @@ impl Change {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Compare and act")]
 pub struct Act {
-    /// Show what differs from another container, or without OTHER from what the command would make
+    /// Compare with container OTHER, or with the result of the printed command; secrets are masked
     #[arg(long, value_name = "OTHER", num_args = 0..=1)]
     pub diff: Option<Option<String>>,
 
-    /// Make the container anew with the changes; the old one is kept, stopped
+    /// Re-create the container with the changes; the old one is stopped and kept
     #[arg(long, conflicts_with_all = ["all", "diff", "redact", "output", "oneline", "create", "strict", "image_file"])]
     pub recreate: bool,
 
-    /// Start the new container also where the old one is stopped
+    /// Start the new container even if the old one was stopped
     #[arg(long, requires = "recreate")]
     pub start: bool,
 
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
 
-    /// Remove the old container at the end; alone: remove those kept by earlier runs
+    /// Remove the old container at the end; without --recreate, remove those kept by earlier runs
     #[arg(long)]
     pub remove_old: bool,
 
-    /// Go on although other containers use this one's network, namespaces or volumes
+    /// Continue even if other containers use this one's network, namespaces or volumes
     #[arg(long, requires = "recreate")]
     pub allow_references: bool,
 
-    /// Put back what a run on another machine has begun; it must be over there
+    /// Clean up after an interrupted run from another machine; make sure that it has stopped
     #[arg(long, requires = "recreate")]
     pub take_over: bool,
 
@@ -247,15 +245,15 @@ pub struct EngineArgs {
     #[arg(short = 'c', long, value_name = "NAME")]
     pub context: Option<String>,
 
-    /// docker's configuration folder
+    /// Docker configuration directory
     #[arg(long, value_name = "DIR")]
     pub config: Option<PathBuf>,
 
-    /// TLS without a check of the engine's certificate
+    /// Use TLS without verifying the engine's certificate
     #[arg(long)]
     pub tls: bool,
 
-    /// TLS with a check of the engine's certificate
+    /// Use TLS and verify the engine's certificate
     #[arg(long)]
     pub tlsverify: bool,
 

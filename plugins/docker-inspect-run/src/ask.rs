@@ -9,10 +9,10 @@ use containers::docker::recreate::Stop;
 /// Asks on the terminal; anything but yes is no, and so is Ctrl-C. Without a terminal it refuses.
 pub async fn confirm(question: &str, printer: Printer, stop: &Stop) -> Result<(), ShownError> {
     if !std::io::stdin().is_terminal() {
-        return Err(
-            ShownError::refused("it changes containers and nobody is there to ask")
-                .hinted("add `--yes` to go on without being asked"),
-        );
+        return Err(ShownError::refused(
+            "this changes containers, and there is no terminal to ask for confirmation",
+        )
+        .hinted("add `--yes` to continue without confirmation"));
     }
     printer.prompt(&format!("{question} [y/N] "));
     let (sender, answer) = tokio::sync::oneshot::channel();

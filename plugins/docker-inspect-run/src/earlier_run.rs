@@ -33,22 +33,20 @@ pub async fn put_right(
     if elsewhere {
         refuse_unless_over(name, time, cli)?;
     }
-    let place = if elsewhere {
-        " on another machine, where it must be over"
-    } else {
-        ""
-    };
-    let run = format!("an earlier run for \"{name}\", begun at {time}{place}, broke off");
-    let mut question = elsewhere.then_some("Is it over there?");
+    let place = if elsewhere { " on another machine" } else { "" };
+    let run = format!("an earlier run for \"{name}\", started at {time}{place}, did not finish");
+    let mut question = elsewhere.then_some("Has the run on the other machine stopped?");
     match first {
         Leftover::Unused(_) => {
             refuse_last_copy(engine, name, &left).await?;
-            printer.note(&format!("{run}: removing what it left, which never ran"));
+            printer.note(&format!(
+                "{run}: removing the container that it created and never started"
+            ));
         }
         Leftover::InFlight(old) => match ending(engine, old).await? {
             Ending::Back => {
-                printer.note(&format!("{run}: the old container is put back first"));
-                question = Some("Put it back?");
+                printer.note(&format!("{run}: the old container will be restored first"));
+                question = Some("Restore it?");
             }
             Ending::Forward => {
                 stays = true;
@@ -73,7 +71,9 @@ fn refuse_unless_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownErro
         return Ok(());
     }
     Err(ShownError::refused(format!(
-        "a run for \"{name}\" that began at {time} on another machine may still be at work there"
+        "a run for \"{name}\" that began at {time} on another machine may still be in progress"
     ))
-    .hinted("when it is surely over, add `--take-over`, or leave out `--yes` to be asked"))
+    .hinted(
+        "if you are sure that it has stopped, add `--take-over`, or leave out `--yes` to be asked",
+    ))
 }

@@ -22,8 +22,8 @@ pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
         return saved(&cli.input);
     }
     if cli.input.image_file.is_some() {
-        return Err(ShownError::usage("--image-file belongs to --file or -")
-            .hinted("an engine is asked for the image by itself"));
+        return Err(ShownError::usage("--image-file requires --file or -")
+            .hinted("omit it to read the image from the engine"));
     }
     let engine = engine(&cli.engine)?;
     if cli.input.all {
@@ -78,7 +78,7 @@ fn saved(input: &Input) -> Result<Vec<Source>, ShownError> {
     }
     if input.image_file.is_some() && sources.iter().all(|source| source.image.is_none()) {
         return Err(ShownError::failed(format!(
-            "the image file is of another image than the container's {}",
+            "the image file does not contain the container's image {}",
             sources
                 .first()
                 .and_then(|source| source.container["Image"].as_str())

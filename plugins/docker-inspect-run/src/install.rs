@@ -23,10 +23,10 @@ pub fn install(
         (None, None) => default_dir()?,
     };
     let failed = |path: &Path, error: std::io::Error| {
-        ShownError::failed(format!("\"{}\" cannot be made", path.display()))
+        ShownError::failed(format!("\"{}\" cannot be created", path.display()))
             .caused_by(error)
             .hinted(
-                "name another folder in which docker looks for plugins with `--dir`, such as \
+                "choose another Docker plugin directory with `--dir`, such as \
                  /usr/local/lib/docker/cli-plugins",
             )
     };
@@ -50,7 +50,7 @@ pub fn install(
                 "\"{}\" exists and is another program",
                 link.display()
             ))
-            .hinted("look what it is, and move it away"));
+            .hinted("check that file, move it elsewhere, and try again"));
         }
     }
     let program = lasting(&program, &link, std::env::var_os("PATH").as_deref());
@@ -89,7 +89,7 @@ fn default_dir() -> Result<PathBuf, ShownError> {
         return Ok(PathBuf::from(config).join("cli-plugins"));
     }
     let home = etcetera::home_dir()
-        .map_err(|error| ShownError::failed("cannot find the home folder").caused_by(error))?;
+        .map_err(|error| ShownError::failed("cannot find the home directory").caused_by(error))?;
     Ok(home.join(".docker/cli-plugins"))
 }
 

@@ -20,7 +20,7 @@ pub async fn apply(
         Ok(image) => image,
         Err(EngineError::NotFound { .. }) => {
             printer.note(&format!(
-                "the engine does not have \"{word}\" yet: what that image gives is not known"
+                "the engine does not have \"{word}\" yet, so its defaults are unknown"
             ));
             return Ok(Vec::new());
         }

@@ -66,9 +66,9 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
     say_losses(&losses, printer);
     if cli.output.strict && serious > 0 {
         return Err(ShownError::failed(format!(
-            "the command cannot say everything: {serious} fields, named above"
+            "the command cannot express {serious} of the container's fields (listed above)"
         ))
-        .hinted("without `--strict` it is printed all the same"));
+        .hinted("omit `--strict` to print it anyway"));
     }
     if !text.is_empty() {
         printer.exact(&text);

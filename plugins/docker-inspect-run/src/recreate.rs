@@ -53,14 +53,14 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     describe(&plan, asking);
     for port in chosen_ports(&source.container) {
         asking.note(&format!(
-            "{port} of the host: the engine chose that port, and chooses again"
+            "{port} on the host was assigned by the engine and may change"
         ));
     }
     if plan.remove_old || plan.vanishing.is_some() {
         warn_of_own_files(&engine, &source.container, &plan, cli, printer).await?;
     }
     if !cli.act.yes {
-        ask::confirm(&format!("Make \"{}\" anew?", plan.name), printer, &stop).await?;
+        ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
     }
     let done = act(&engine, &plan, &|step| steps.next(step), &stop).await;
     steps.done();
@@ -136,13 +136,13 @@ async fn refuse_references(
     let list = found.join(", ");
     if cli.act.allow_references {
         printer.warning(&format!(
-            "these refer to the old container and must be made anew too: {list}"
+            "these refer to the old container and must be re-created too: {list}"
         ));
         return Ok(());
     }
     Err(
         ShownError::refused(format!("other containers refer to this one: {list}"))
-            .hinted("go on all the same with `--allow-references`, then make those anew"),
+            .hinted("add `--allow-references` to continue, then re-create those containers"),
     )
 }
 
@@ -169,7 +169,7 @@ async fn warn_of_own_files(
             "\"{name}\" was made with --rm: what it wrote outside its volumes is lost when it stops: {list}"
         ))
         .hinted(format!(
-            "save it with `docker cp` or `docker commit {name}`; to let it go, add `--remove-old`, or leave out `--yes` to be asked"
+            "save it with `docker cp` or `docker commit {name}`; to discard it, add `--remove-old`, or leave out `--yes` to be asked"
         )));
     }
     printer.warning(&format!(
@@ -203,7 +203,7 @@ fn describe(plan: &Plan, printer: Printer) {
     }
     if plan.vanishing.is_some() {
         printer.note(
-            "it was made with --rm and vanishes when it stops: putting it back would mean making it again from its saved settings; its volumes are held",
+            "it was made with --rm and is removed when it stops; a rollback would re-create it from its saved settings and volumes",
         );
     }
 }

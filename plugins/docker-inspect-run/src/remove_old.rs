@@ -11,7 +11,7 @@ use crate::{ask, gather, signals};
 pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if asks_for_more(cli)? {
         return Err(
-            ShownError::usage("--remove-old alone removes and does nothing else")
+            ShownError::usage("--remove-old cannot be combined with these flags")
                 .hinted("run the rest without it, or add `--recreate`"),
         );
     }

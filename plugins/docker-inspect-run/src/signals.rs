@@ -16,9 +16,9 @@ pub fn stop_on_signal(steps: Steps) -> Stop {
         loop {
             signals.next().await;
             let text = if first {
-                "stopping: what was begun is put back after this step"
+                "stopping: the old container will be restored after this step"
             } else {
-                "still putting the old container back"
+                "still restoring the old container"
             };
             steps.note(text);
             first = false;

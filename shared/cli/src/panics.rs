@@ -35,7 +35,7 @@ fn fault(location: Option<&Location<'_>>) -> ShownError {
         |at| format!("{}:{}", source(at.file()), at.line()),
     );
     ShownError::failed(format!(
-        "this program has a fault and had to stop (version {}, {place})",
+        "internal error (version {}, {place})",
         env!("CARGO_PKG_VERSION")
     ))
     .hinted(format!(

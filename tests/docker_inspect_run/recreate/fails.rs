@@ -246,7 +246,7 @@ fn a_new_name_that_is_taken_is_seen_before_anything_is_touched() {
     let before = engine.inspect(&name);
     let out = tool(engine, &[&GO[..], &["--name", &other, &name]].concat());
     assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(out.stderr.contains("is there already"), "{}", out.stderr);
+    assert!(out.stderr.contains("already exists"), "{}", out.stderr);
     assert_as_before(engine, &name, &before);
     assert_eq!(starts(engine, &name, 1), 1);
     let new = format!("{name}-new");

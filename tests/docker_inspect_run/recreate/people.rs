@@ -103,7 +103,7 @@ fn two_at_once_do_not_meet() {
     let second = second.lock().unwrap().take().unwrap();
     assert_eq!(second.code, Some(3), "{}", second.stderr);
     assert!(
-        second.stderr.contains("another run is at work"),
+        second.stderr.contains("another run is in progress"),
         "{}",
         second.stderr
     );

@@ -20,8 +20,8 @@ pub struct Dist {
     /// Build for this target (default: this machine's static one where its standard library is installed)
     #[arg(long, value_name = "TRIPLE")]
     target: Option<String>,
-    /// Take the programs from this folder instead of building them
-    #[arg(long, value_name = "FOLDER")]
+    /// Take the binaries from this directory instead of building them
+    #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
     /// Build nothing: make checksums, manifests and index of the archives that lie in --out
     #[arg(long, conflicts_with_all = ["target", "from", "twice"])]
@@ -30,7 +30,7 @@ pub struct Dist {
     #[arg(long, conflicts_with = "from")]
     twice: bool,
     /// Where everything goes
-    #[arg(long, value_name = "FOLDER", default_value = "target/dist")]
+    #[arg(long, value_name = "DIR", default_value = "target/dist")]
     out: PathBuf,
     /// Where the archives will be downloaded from, before the version
     #[arg(long, value_name = "URL", default_value = RELEASES)]

@@ -9,15 +9,15 @@ use crate::output::Printer;
 /// `… completion COMMAND`, the same in all programs.
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub enum CompletionCommand {
-    /// Install the helper that kubectl asks, so that TAB works behind `kubectl …`
+    /// Install the helper that kubectl needs to complete this plugin's arguments
     Install,
-    /// Print the script for bash, for calls of the program by its own name
+    /// Print the script for bash (to run the binary without kubectl)
     Bash,
-    /// Print the script for zsh, for calls of the program by its own name
+    /// Print the script for zsh (to run the binary without kubectl)
     Zsh,
-    /// Print the script for fish, for calls of the program by its own name
+    /// Print the script for fish (to run the binary without kubectl)
     Fish,
-    /// Print the script for PowerShell, for calls of the program by its own name
+    /// Print the script for PowerShell (to run the binary without kubectl)
     Powershell,
 }
 
@@ -36,7 +36,7 @@ impl CompletionCommand {
             Self::Install => {
                 let helper = install_helper(plugin, program)?;
                 printer.note(&format!(
-                    "written: {}; wherever kubectl (1.26 or newer) completes, this plugin does now",
+                    "installed {}; kubectl 1.26 or later now completes this plugin's arguments",
                     helper.display()
                 ));
                 return Ok(());

@@ -17,10 +17,10 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
     let found = which::which(plugin).map_err(|error| {
         ShownError::usage(format!("{plugin:?} is not on your PATH"))
             .caused_by(error)
-            .hinted("put its folder on PATH first, where kubectl looks for it, too")
+            .hinted("add its directory to PATH, where kubectl looks for plugins")
             .hinted(format!(
-                "TAB behind `{program}` itself needs no helper: `{program} completion bash` (or \
-                 zsh, fish, powershell) prints what the shell has to read"
+                "completion for `{program}` itself needs no helper: `{program} completion bash` (or \
+                 zsh, fish, powershell) prints the completion script"
             ))
     })?;
     link_helper(&found)
@@ -41,14 +41,14 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
             "{:?} exists and is something else",
             helper.display()
         ))
-        .hinted("look what it is, and move it away"));
+        .hinted("check that file, move it elsewhere, and try again"));
     }
     link_program(Path::new(name), &helper).map_err(|error| {
         ShownError::failed(format!("{:?} cannot be written", helper.display()))
             .caused_by(error)
             .hinted(format!(
-                "run it as the owner of that folder, or link {:?} under the name {:?} into another \
-                 folder of your PATH",
+                "run it as the owner of that directory, or link {:?} under the name {:?} into another \
+                 directory on your PATH",
                 plugin.display(),
                 helper.file_name().unwrap_or_default().display()
             ))

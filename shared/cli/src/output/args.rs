@@ -7,8 +7,8 @@ use super::Printer;
 /// The flags that decide how everything is shown; the same in every kubectl plugin.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct PrinterArgs {
-    /// For screen readers: reports in sentences, no columns, colours, spinners or redrawing; other
-    /// formats of -o stay as they are
+    /// Print sentences for screen readers, without columns, colours or progress bars; structured
+    /// output formats are not affected
     #[arg(long, global = true, help_heading = "Output")]
     pub plain: bool,
 }

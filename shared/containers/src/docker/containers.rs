@@ -34,7 +34,7 @@ impl Engine {
             Value::Array(list) => Ok(list),
             _ => Err(EngineError::BadAnswer {
                 what: path,
-                why: "it is no list".to_owned(),
+                why: "it is not a list".to_owned(),
             }),
         }
     }
@@ -88,7 +88,7 @@ impl Engine {
             value @ Value::Object(_) => Ok(value),
             _ => Err(EngineError::BadAnswer {
                 what: path.to_owned(),
-                why: "it is no JSON object".to_owned(),
+                why: "it is not a JSON object".to_owned(),
             }),
         }
     }

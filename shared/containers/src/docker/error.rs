@@ -118,13 +118,13 @@ pub enum EngineError {
         message: String,
     },
     /// The engine declines because of the thing's state or name (409).
-    #[error("the docker engine declines: {message}")]
+    #[error("the docker engine rejected the request: {message}")]
     InConflict {
         /// The engine's message.
         message: String,
     },
     /// The engine is too old or too new for the call.
-    #[error("the docker engine does not speak the API version that is needed: {message}")]
+    #[error("the docker engine does not support the required API version: {message}")]
     ApiVersion {
         /// The engine's message.
         message: String,
@@ -176,14 +176,14 @@ impl Explain for EngineError {
             Self::BadHost { .. } => {
                 "give `unix:///path`, `ssh://user@host`, `tcp://host:port` or `http://host:port`"
             }
-            Self::NoContext { .. } => "see the names with `docker context ls`",
+            Self::NoContext { .. } => "list the names with `docker context ls`",
             Self::SocketMissing { .. } => {
-                "is the engine running here? see with `systemctl status docker`, or name another one with `--host` or `--context`"
+                "check the engine with `systemctl status docker`, or select another one with `--host` or `--context`"
             }
             Self::PermissionDenied { .. } => {
                 "run it as root (`sudo`) or as a member of the socket's group (`sudo usermod -aG docker \"$USER\"`, then log in again)"
             }
-            Self::Refused { .. } => "see whether it runs with `systemctl status docker`",
+            Self::Refused { .. } => "check that it is running with `systemctl status docker`",
             Self::Ssh { host, stderr } if stderr.contains("Host key verification") => {
                 return Some(format!(
                     "connect once by hand to accept the host's key: `ssh {}`",
@@ -197,13 +197,13 @@ impl Explain for EngineError {
                 ));
             }
             Self::TlsHandshake { .. } => {
-                "give the files with `--tlscacert`, `--tlscert` and `--tlskey`, or their folder in DOCKER_CERT_PATH"
+                "give the files with `--tlscacert`, `--tlscert` and `--tlskey`, or their directory in DOCKER_CERT_PATH"
             }
             Self::NotAnEngine { .. } => {
                 "an engine behind TLS needs `--tlsverify` (or DOCKER_TLS_VERIFY=1)"
             }
             Self::NotFound { message } if message.contains("No such container") => {
-                "see the names with `docker ps --all` on that engine"
+                "list the names with `docker ps --all` on that engine"
             }
             _ => return None,
         };

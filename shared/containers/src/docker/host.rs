@@ -158,14 +158,14 @@ fn host_and_port(text: &str) -> Result<(String, Option<u16>), &'static str> {
                 Some(
                     after
                         .strip_prefix(':')
-                        .ok_or("after the bracket only :PORT")?,
+                        .ok_or("only :PORT may follow the bracket")?,
                 ),
             ),
         }
     } else {
         match text.split_once(':') {
             Some((_, port)) if port.contains(':') => {
-                return Err("an IPv6 address must stand in brackets");
+                return Err("an IPv6 address must be in brackets");
             }
             Some((host, port)) => (host, Some(port)),
             None => (text, None),
@@ -175,7 +175,7 @@ fn host_and_port(text: &str) -> Result<(String, Option<u16>), &'static str> {
         return Err("it has no host name");
     }
     if host.contains(|c: char| c.is_whitespace() || c.is_control() || c == '@') {
-        return Err("the host name has characters that no host name has");
+        return Err("the host name contains invalid characters");
     }
     let port = match port {
         None => None,

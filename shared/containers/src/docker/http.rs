@@ -158,7 +158,7 @@ impl Http {
                             why: error.to_string(),
                         }
                     } else {
-                        self.no_engine("the answer is no JSON")
+                        self.no_engine("the response is not JSON")
                     }
                 })?
             };
@@ -252,12 +252,12 @@ impl Http {
             }
             if let Some(http) = inner.downcast_ref::<hyper::Error>() {
                 if http.is_parse() {
-                    return self.no_engine("the answer is no HTTP");
+                    return self.no_engine("the response is not HTTP");
                 }
                 if http.is_incomplete_message() {
                     return EngineError::Connection {
                         host: self.name().to_owned(),
-                        why: "it was closed before the whole answer came".to_owned(),
+                        why: "it was closed before the response was complete".to_owned(),
                     };
                 }
             }

@@ -24,7 +24,9 @@ pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
                 let name = format!("{section}.{key}");
                 // This ends in an error's text.
                 let (asked, got) = (mask_field(&name, asked), mask_field(&name, got));
-                fields.push(format!("{name}: {asked} was asked for, {got} was made"));
+                fields.push(format!(
+                    "{name}: requested {asked}, but the engine set {got}"
+                ));
             }
         }
     }

@@ -181,10 +181,13 @@ impl Request {
             if source.engine.api.is_some() {
                 self.lose(
                     "Image",
-                    "the image is gone, so what it gave cannot be told from what was asked for",
+                    "the image is gone, so its defaults are printed as options",
                 );
             } else {
-                self.lose("Image", "the image's data is not given (`--image-file`), so what it gave is printed too");
+                self.lose(
+                    "Image",
+                    "without `--image-file`, the image's defaults are printed as options",
+                );
             }
             return;
         };
@@ -193,7 +196,7 @@ impl Request {
         if !same && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
-                "\"{word}\" is not this container's image any more: printed is the ID it was made from"
+                "\"{word}\" is not this container's image any more, so the image ID is printed"
             );
             self.lose("Config.Image", &why);
         }

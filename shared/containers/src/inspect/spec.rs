@@ -86,7 +86,7 @@ impl RunSpec {
             self.options.retain(|option| option.flag != "--attach");
             self.note(
                 "Config.AttachStdout",
-                "it was made to run in the foreground: `--detach` leaves the shell free",
+                "it ran in the foreground; `--detach` is added so that the command returns",
             );
         }
         if runs || !self.detach || self.streams_unknown {
@@ -104,7 +104,7 @@ impl RunSpec {
         }
         self.note(
             "Config.AttachStdout",
-            "`docker create` has no --detach: only a client's attaching changes",
+            "`docker create` has no --detach: this only affects how a client attaches",
         );
     }
 

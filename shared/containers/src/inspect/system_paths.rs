@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::json::{of, texts};
 
 pub(super) const MORE_PATHS: &str =
-    "it has paths beside those that engines are known to set, and no option sets single ones";
+    "it contains paths that are not known engine defaults, and no option sets single paths";
 
 /// What `MaskedPaths` and `ReadonlyPaths` say beside the engine's own lists.
 #[derive(Default)]

@@ -107,7 +107,7 @@ mod on_unix {
                 // A shell's start-up file, mostly.
                 let text = String::from_utf8_lossy(&answer);
                 let line = text.lines().next().unwrap_or_default();
-                format!("something else writes where the engine answers: {line}")
+                format!("the remote shell printed unexpected output: {line}")
             };
             Err(EngineError::Ssh {
                 host: name.to_owned(),
@@ -167,7 +167,7 @@ mod on_unix {
             .filter(|line| !line.is_empty())
             .collect();
         if lines.is_empty() {
-            "ssh failed without a word".to_owned()
+            "ssh failed without an error message".to_owned()
         } else {
             lines.join("; ")
         }

@@ -21,7 +21,7 @@ impl Tls {
     pub(super) fn new(name: &str, host: &str, material: &TlsMaterial) -> Result<Self, EngineError> {
         let server = ServerName::try_from(host.to_owned()).map_err(|_| EngineError::BadHost {
             value: name.to_owned(),
-            why: "its host can be in no certificate".to_owned(),
+            why: "its host name is not valid for TLS".to_owned(),
         })?;
         let mut config = client_config(material)?;
         config.alpn_protocols = vec![b"http/1.1".to_vec()];

@@ -28,9 +28,7 @@ pub enum RecreateError {
         why: String,
     },
     /// The new container is not what was asked for; the old one is back.
-    #[error(
-        "the engine made another container than was asked for, \"{name}\" is as it was before: {why}"
-    )]
+    #[error("the new container differs from the request, \"{name}\" is as it was before: {why}")]
     NotTheSame {
         /// The container.
         name: String,
@@ -44,7 +42,7 @@ pub enum RecreateError {
         name: String,
     },
     /// The container's state does not allow it.
-    #[error("\"{name}\" cannot be made anew: {why}")]
+    #[error("\"{name}\" cannot be re-created: {why}")]
     Unfit {
         /// The container.
         name: String,
@@ -54,7 +52,7 @@ pub enum RecreateError {
         hint: String,
     },
     /// The old container could not be put back. It is there, under `old`.
-    #[error("\"{name}\" could not be put back, it is there as \"{old}\"")]
+    #[error("\"{name}\" could not be restored; it is now named \"{old}\"")]
     NotBack {
         /// The container.
         name: String,
@@ -68,7 +66,7 @@ pub enum RecreateError {
     },
     /// All is done but the last step: the old container has not the name it is kept under, or is not
     /// removed.
-    #[error("the new container has its place, but the old one is still there as \"{old}\"")]
+    #[error("the new container is in place, but the old one still exists as \"{old}\"")]
     NotKept {
         /// The old container's name now.
         old: String,
@@ -80,7 +78,7 @@ pub enum RecreateError {
     },
     /// The old container had `--rm`, vanished when its engine restarted and could not be made again.
     #[error(
-        "\"{name}\" was made with --rm, vanished with its engine's restart and could not be made again"
+        "\"{name}\" was made with --rm, was removed when the engine restarted, and could not be re-created"
     )]
     Lost {
         /// The container.
@@ -115,14 +113,14 @@ impl Explain for RecreateError {
         match self {
             Self::Unfit { hint, .. } => Some(hint.clone()),
             Self::NotBack { again: None, .. } => {
-                Some("run the same command again: it puts it back first".to_owned())
+                Some("run the same command again to restore it".to_owned())
             }
             Self::NotBack {
                 again: Some(again), ..
             } => Some(format!(
-                "run the same command again: it puts it back first; or make it by hand: `{again}`"
+                "run the same command again to restore it; or create it manually: `{again}`"
             )),
-            Self::Lost { again, .. } => Some(format!("make it by hand: `{again}`")),
+            Self::Lost { again, .. } => Some(format!("create it manually: `{again}`")),
             Self::NotKept { rest, .. } => Some(format!("finish with `{rest}`")),
             Self::Engine(error) => error.hint(),
             Self::Step { source, .. } => match &**source {

@@ -84,7 +84,7 @@ pub async fn recreate(
         Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, say).await,
         Err(broken) => broken,
     };
-    say(&format!("putting \"{}\" back", plan.name));
+    say(&format!("restoring \"{}\"", plan.name));
     put_back(engine, &old, Some(plan)).await?;
     let name = plan.name.clone();
     Err(match broken {
@@ -106,7 +106,7 @@ async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError>
         Err(error) => Err(error.into()),
         Ok(_) => Err(RecreateError::Unfit {
             name: plan.name.clone(),
-            why: format!("a container \"{wanted}\" is there already"),
+            why: format!("a container \"{wanted}\" already exists"),
             hint: "choose another `--name`".to_owned(),
         }),
     }
@@ -222,7 +222,7 @@ async fn steps(
     let in_flight = in_flight_name(old);
     let mut stays_down = !restarts(&plan.policy.0);
     if let Some(old) = &plan.vanishing {
-        say("keeping a copy of the old container, which vanishes when it stops");
+        say("keeping a copy of the old container, which Docker removes when it stops");
         let mut copy = dormant(&old.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
@@ -254,7 +254,7 @@ async fn steps(
     if plan.vanishing.is_some() {
         gone(engine, &plan.old_id)
             .await
-            .map_err(at("waiting for the old container to vanish"))?;
+            .map_err(at("waiting for the old container to be removed"))?;
     }
     go_on()?;
     let renamed = engine

@@ -52,7 +52,7 @@ pub async fn refuse_last_copy(
     match engine.inspect_named(name).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "\"{name}\" is gone, and what an earlier run made to take its place never ran: \"{next}\""
+            "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{next}\""
         ))
         .hinted(format!(
             "look at it with `docker-inspect-run {next}`; `docker rename {next} {name}` and `docker start {name}` put it in its place"

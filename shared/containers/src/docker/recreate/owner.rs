@@ -28,7 +28,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
     if let Some(pod) = label("io.kubernetes.pod.name") {
         let place = label("io.kubernetes.pod.namespace").unwrap_or("default");
         return Err(ShownError::refused(format!(
-            "it belongs to the pod \"{place}/{pod}\", which the kubelet would make again"
+            "it belongs to the pod \"{place}/{pod}\", which the kubelet would re-create"
         ))
         .hinted(
             "change the pod: its manifest in /etc/kubernetes/manifests for a static one, else `kubectl edit`",
@@ -36,14 +36,14 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
     }
     // docker compose attaches all that it makes, also with `up --detach`.
     if in_foreground(container) && label("com.docker.compose.project").is_none() {
-        return Ok(Some("it was made to run in the foreground: where a systemd unit holds it, that sees it end and makes its own again, in the new one's place; change the unit then".to_owned()));
+        return Ok(Some("it runs in the foreground; if a systemd unit started it, change the unit too, or the unit will replace the new container".to_owned()));
     }
     // What `docker compose run` makes is nobody's to start again.
     let once = label("com.docker.compose.oneoff") == Some("True");
     if let Some(project) = label("com.docker.compose.project").filter(|_| !once) {
         if !removes_old {
             return Err(ShownError::refused(format!(
-                "it is of the compose project \"{project}\": the old container, kept, would be one of it too, and `docker compose start` or `up` could start both on the same data"
+                "it belongs to the compose project \"{project}\"; the old container would remain in the project, and `docker compose start` or `up` could start both on the same data"
             ))
             .hinted(
                 "add `--remove-old`: the old one is removed once the new one is up; or change the project's file and run `docker compose up`",
@@ -51,7 +51,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
         }
         let files = label("com.docker.compose.project.config_files").unwrap_or("its file");
         return Ok(Some(format!(
-            "it was made by docker compose (project \"{project}\", {files}): change it there too, or the next `up` takes the change back"
+            "it was made by docker compose (project \"{project}\", {files}): change it there too, or the next `up` reverts the change"
         )));
     }
     Ok(None)

@@ -70,7 +70,7 @@ impl Plan {
         if flag("/State/Paused") {
             return Err(RecreateError::Unfit {
                 why: "it is paused".to_owned(),
-                hint: format!("let it go on first with `docker unpause {name}`"),
+                hint: format!("unpause it first with `docker unpause {name}`"),
                 name,
             });
         }

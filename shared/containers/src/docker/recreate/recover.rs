@@ -178,26 +178,26 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
     let (why, hint) = match doubt {
         Doubt::BothRun => (
             format!(
-                "an earlier run broke off, and both the old container, \"{aside}\", and another one in its place run"
+                "an earlier run was interrupted, and both the old container \"{aside}\" and its replacement are running"
             ),
             format!(
-                "to go on with the new one: `docker stop {aside}`; to go back to the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
+                "to keep the new one: `docker stop {aside}`; to restore the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
         Doubt::Down => (
             format!(
-                "an earlier run broke off, and the container that is called \"{name}\" now does not run: whether it goes on or the old one, \"{aside}\", only you can tell"
+                "an earlier run was interrupted, and container \"{name}\" is stopped; choose between it and the old container \"{aside}\""
             ),
             format!(
-                "to go on with \"{name}\": `docker start {name}`; to go back to the old one: `docker rename {name} {name}-aside`; then run this again"
+                "to keep \"{name}\": `docker start {name}`; to restore the old one: `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
         Doubt::CopyRan => (
             format!(
-                "an earlier run broke off, and somebody has started the copy that it had made of the old container, \"{aside}\""
+                "an earlier run was interrupted, and someone has since started its copy of the old container, \"{aside}\""
             ),
             format!(
-                "to go on with the copy, `docker rename {aside} {name}`, or else `docker rename {aside} {kept}`; then run this again"
+                "to keep the copy, `docker rename {aside} {name}`, or else `docker rename {aside} {kept}`; then run this again"
             ),
         ),
     };

@@ -42,7 +42,7 @@ pub(super) async fn comes_up(
         let container = match patiently(async || engine.inspect_container(id).await).await {
             Ok(container) => container,
             Err(EngineError::NotFound { .. }) => {
-                return Ok(Some("it ended and is gone".to_owned()));
+                return Ok(Some("it exited and was removed".to_owned()));
             }
             Err(error) => return Err(error),
         };

@@ -292,7 +292,7 @@ fn find_all(source: &Source, words: &[String], name: &str) -> Result<Vec<Found>,
 
 fn no_match(source: &Source, name: &str) -> InspectError {
     let hint = if is_within_a_word(&words_of(source).words, name) {
-        "it stands inside a shell command, which is not taken apart: print the command and change it by hand"
+        "the argument is inside a shell command; print the command and edit it manually"
     } else {
         "see what the container runs with `docker inspect --format '{{.Path}} {{.Args}}' CONTAINER`"
     };

@@ -63,7 +63,7 @@ pub(in crate::inspect) fn device_word(device: &Value) -> Result<String, String> 
         Ok(format!("{host}:{inside}:{mode}"))
     } else {
         Err(format!(
-            "no option can say {host:?} at {inside:?} with {mode:?}"
+            "no option can express {host:?} at {inside:?} with {mode:?}"
         ))
     }
 }

@@ -51,7 +51,9 @@ fn gpus(request: &Value) -> Result<String, String> {
             .iter()
             .any(|device| device.contains(',') || device.is_empty())
         {
-            return Err("a device's name has a comma, at which docker cuts".to_owned());
+            return Err(
+                "a device's name has a comma, which docker treats as a separator".to_owned(),
+            );
         }
         fields.push(format!("device={}", devices.join(",")));
     }

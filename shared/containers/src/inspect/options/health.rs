@@ -44,7 +44,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             spec.option("--health-cmd", join(words.iter().copied()), FIELD);
             spec.loss(
                 FIELD,
-                "the words run through the image's shell: no option sets them as a list",
+                "the health check will run in the image's shell, because no option sets it as a list",
             );
         }
         other => spec.loss(FIELD, format!("no option sets the test {other:?}")),

@@ -24,7 +24,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for bind in texts(view.host("Binds")) {
         if !bind.contains(':') {
             // Only other clients name a path alone there; docker's puts it among the volumes.
-            let why = format!("{bind} stands alone: printed is the same volume in Config.Volumes");
+            let why = format!("{bind} has no source, so it is printed as an anonymous volume");
             spec.note("HostConfig.Binds", why);
         }
         spec.option("--volume", bind, "HostConfig.Binds");
@@ -33,7 +33,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if path.contains(':') {
             spec.loss(
                 "Config.Volumes",
-                format!("the path {path:?} has a colon, at which docker cuts"),
+                format!("the path {path:?} has a colon, which docker treats as a separator"),
             );
         } else {
             spec.option("--volume", path, "Config.Volumes");
@@ -57,7 +57,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if path.contains(':') {
             spec.loss(
                 "HostConfig.Tmpfs",
-                format!("the path {path:?} has a colon, at which docker cuts"),
+                format!("the path {path:?} has a colon, which docker treats as a separator"),
             );
             continue;
         }

@@ -81,7 +81,7 @@ fn words(view: &View<'_>, spec: &mut RunSpec) {
         Some([only]) => spec.option("--entrypoint", only, "Config.Entrypoint"),
         Some([first, rest @ ..]) => {
             spec.option("--entrypoint", first, "Config.Entrypoint");
-            let why = "an option sets one word only: the others stand before the command, so the same process runs";
+            let why = "--entrypoint takes one word only; the others are placed before the command, so the same process runs";
             spec.loss("Config.Entrypoint", why);
             command.splice(0..0, rest.iter().cloned());
         }

@@ -119,7 +119,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             if path.contains(':') {
                 spec.loss(
                     field,
-                    format!("the path {path:?} has a colon, at which docker cuts"),
+                    format!("the path {path:?} has a colon, which docker treats as a separator"),
                 );
                 continue;
             }

@@ -97,7 +97,7 @@ fn security_option(value: &str, spec: &mut RunSpec) {
             if serde_json::from_str::<Value>(profile).is_err() {
                 spec.loss(
                     field,
-                    "the seccomp profile is no valid JSON, which docker refuses",
+                    "the seccomp profile is not valid JSON, which docker refuses",
                 );
                 return;
             }

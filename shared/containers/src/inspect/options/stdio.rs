@@ -100,7 +100,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if asked != made {
             spec.note(
                 field,
-                format!("no options give {asked} here; only a client's attaching changes"),
+                format!("no options give {asked} here; this only affects how a client attaches"),
             );
         }
     }

@@ -37,7 +37,8 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
         lost.push(("NetworkSettings.Networks".to_owned(), why));
     }
     if !spec.unset_variables.is_empty() {
-        let why = "a variable without a value must not be set where the words are run";
+        let why =
+            "a variable without a value must be unset in the environment that runs the command";
         lost.push(("Config.Env".to_owned(), why));
     }
     for (field, why) in lost {

@@ -175,7 +175,7 @@ fn streams(request: &Request, file: &mut File) {
     {
         file.note(
             "Config.AttachStdout",
-            "compose makes it detached: only a client's attaching changes",
+            "compose makes it detached: this only affects how a client attaches",
         );
     }
 }
@@ -275,7 +275,7 @@ fn network(request: &Request, file: &mut File) {
             );
         }
         let Ok(target) = target.parse::<u16>() else {
-            file.lose("HostConfig.PortBindings", format!("{port:?} is no port"));
+            file.lose("HostConfig.PortBindings", format!("{port:?} is not a port"));
             continue;
         };
         for binding in list(bindings) {

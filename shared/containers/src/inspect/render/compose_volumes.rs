@@ -39,7 +39,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
     let mut tmpfs = Vec::new();
     for (path, options) in pairs(host("Tmpfs")) {
         if path.contains(':') {
-            let why = format!("the path {path:?} has a colon, at which compose cuts");
+            let why = format!("the path {path:?} has a colon, which compose treats as a separator");
             file.lose("HostConfig.Tmpfs", why);
             continue;
         }
@@ -129,7 +129,7 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
         file.volumes.insert(source.to_owned(), external);
     }
     if !is_empty(at(volume, "DriverConfig")) || !is_empty(at(volume, "Labels")) {
-        let why = "a volume's driver and labels stand in the volume, which is external here";
+        let why = "the driver and labels belong to the volume, which is external here";
         file.lose("HostConfig.Mounts", why);
     }
     Value::Object(entry)
