@@ -19,6 +19,10 @@ jobs:
             { echo "::error::Cargo.toml does not have version $version"; exit 1; }
           grep -qE "^## ${version//./\\.}, [0-9]{4}-" CHANGELOG.md ||
             { echo "::error::CHANGELOG.md has no dated section of $version"; exit 1; }
+      - name: Cargo.toml names this repository as the release location
+        run: |
+          grep -qxF "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml ||
+            { echo "::error::set repository in Cargo.toml to this repository's URL"; exit 1; }
   build:
     needs: version
     strategy:
@@ -87,7 +91,7 @@ jobs:
         with:
           name: release
           path: dist
-      # Signed by the workflow's own identity: SECURITY.md has the commands that check it.
+      # Signed by the workflow's own identity: docs/development/releasing.md has the commands that check it.
       - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-checksums: dist/SHA256SUMS
@@ -115,4 +119,4 @@ jobs:
       - if: env.INDEX_TOKEN != ''
         run: >-
           git -C dist/krew-index push --force
-          "https://x-access-token:${INDEX_TOKEN}@github.com/kubectl-etcd/krew-index.git" main
+          "https://x-access-token:${INDEX_TOKEN}@github.com/${GITHUB_REPOSITORY_OWNER}/krew-index.git" main

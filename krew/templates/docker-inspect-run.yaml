@@ -6,12 +6,12 @@ metadata:
   name: docker-inspect-run
 spec:
   version: {{version}}
-  homepage: https://github.com/kubectl-etcd/kubectl-etcd
+{{homepage}}
   shortDescription: Print the docker run command of a container
   description: |
     Prints the exact `docker run` command behind any container of a Docker or
-    podman engine, changed where asked, and can make the container anew with
-    the old one kept. For nodes whose components run in Docker containers.
+    podman engine. It can also edit the command and re-create the container,
+    keeping the old one.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl docker-inspect-run completion install

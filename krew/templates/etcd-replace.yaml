@@ -5,19 +5,16 @@ metadata:
   name: etcd-replace
 spec:
   version: {{version}}
-  homepage: https://github.com/kubectl-etcd/kubectl-etcd
+{{homepage}}
   shortDescription: Replace a broken etcd member safely
   description: |
-    Replaces one broken etcd member: shows the plan with every command, refuses
-    what could lose data or quorum, takes a verified snapshot first, sets the
-    old data aside, starts the member again with the right settings and waits
-    until the cluster is whole. Every step can be resumed after an interruption.
+    Replaces one broken etcd member. It shows the plan, refuses anything that
+    could lose data or quorum, takes a verified snapshot, keeps the old data
+    and verifies the new member. An interrupted run can be resumed.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl etcd-replace completion install
-    Access: a short-lived privileged pod on the member's node for static pods;
-    the nodes' Docker engines (over ssh, say) for etcd in containers; or run it
-    on the node with --via local. Rights that each way needs:
-    https://github.com/kubectl-etcd/kubectl-etcd/blob/main/docs/guides/access.md
+    Access: ssh to the nodes as root or with sudo (--ssh), the nodes' Docker
+    engines (--docker-host), or a short-lived privileged pod on the node.
   platforms:
 {{platforms}}

@@ -1,40 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Installing as krew does: from its manifest and archive into a store, one link on PATH. Where
-//! the environment names a real krew (`KREW`), that does it too.
+//! `cargo xtask install --krew`. No package has krew, so a stand-in is used unless the variable
+//! `KREW` names a real binary.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
 
-use flate2::read::GzDecoder;
-use tar::Archive;
+use crate::support::{Answer, Stranger, XTASK, dist, programs};
 
-use crate::krew_rules::manifests;
-use crate::support::{Answer, Stranger, dist};
-
-/// What krew v0.4.5 does with a manifest: unpack, and link `bin` under the plugin's name with
-/// underscores (internal/installation/install.go, pluginNameToBin).
-fn install_as_krew(dist: &Path, root: &Path) -> PathBuf {
-    let bin = root.join("bin");
-    fs::create_dir_all(&bin).expect("a folder");
-    for (name, manifest) in manifests(dist) {
-        let version = manifest["spec"]["version"].as_str().expect("a version");
-        let platform = &manifest["spec"]["platforms"][0];
-        let uri = platform["uri"].as_str().expect("a URI");
-        let store = root.join("store").join(&name).join(version);
-        fs::create_dir_all(&store).expect("a folder");
-        let archive = dist.join(uri.rsplit('/').next().expect("a name"));
-        let archive = File::open(archive).expect("the archive");
-        Archive::new(GzDecoder::new(archive))
-            .unpack(&store)
-            .expect("it unpacks");
-        let program = store.join(platform["bin"].as_str().expect("a program"));
-        let link = bin.join(format!("kubectl-{}", name.replace('-', "_")));
-        symlink(program, link).expect("a link");
-    }
-    bin
-}
+const STAND_IN: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../tests/delivery/krew-stand-in.sh"
+);
 
 fn works(stranger: &Stranger) {
     for name in ["etcd-health", "etcd-replace", "docker-inspect-run"] {
@@ -46,14 +23,6 @@ fn works(stranger: &Stranger) {
         assert!(
             help.stdout.contains(&format!("\n  kubectl {name}")),
             "the examples call it so, too: {help:?}"
-        );
-        // krew cannot link the second program that kubectl asks: the plugin does it itself.
-        let installed = stranger
-            .run("kubectl", &[name, "completion", "install"])
-            .good();
-        assert!(
-            installed.stderr.contains("kubectl_complete-"),
-            "{installed:?}"
         );
         let answer: Answer = stranger
             .run("kubectl", &["__complete", name, "--hel"])
@@ -69,17 +38,38 @@ fn works(stranger: &Stranger) {
 }
 
 #[test]
-fn the_archives_work_as_krew_lays_them_out() {
+fn one_command_installs_and_reinstalls_through_krew() {
     let mut stranger = Stranger::new();
-    let dist = dist();
-    let bin = install_as_krew(&dist, &stranger.file(".krew"));
-    stranger.on_path(bin);
+    stranger.on_path(stranger.file(".krew/bin"));
+    let install = || {
+        let mut command = stranger.command(XTASK);
+        command
+            .args(["install", "--krew", "--from"])
+            .arg(programs());
+        Answer::of(command.output().expect("xtask runs"))
+    };
+    let without_krew = install();
+    assert_eq!(without_krew.code, 1, "{without_krew:?}");
+    assert!(
+        without_krew
+            .stderr
+            .contains("install kubectl and krew first")
+    );
+
+    let krew = std::env::var_os("KREW").unwrap_or_else(|| STAND_IN.into());
+    symlink(krew, stranger.file("tools/kubectl-krew")).expect("a link");
+    install().good();
+    assert!(
+        install()
+            .good()
+            .stderr
+            .contains("replacing the installed etcd-health")
+    );
     works(&stranger);
 }
 
 #[test]
-fn a_real_krew_installs_from_manifest_and_archive_and_takes_the_index() {
-    // The index is a git repository that anybody can clone, krew or not.
+fn the_index_is_a_git_repository_with_every_manifest() {
     let stranger = Stranger::new();
     let dist = dist();
     let clone = stranger.file("clone");
@@ -113,49 +103,5 @@ fn a_real_krew_installs_from_manifest_and_archive_and_takes_the_index() {
             "etcd-health.yaml",
             "etcd-replace.yaml"
         ]
-    );
-
-    let Some(krew) = std::env::var_os("KREW") else {
-        lab::setup::say("KREW names no krew: installing was tried as krew lays it out");
-        return;
-    };
-    let mut stranger = stranger;
-    let root = stranger.file("krew-root");
-    let krew_runs = |stranger: &Stranger, args: &[&str]| {
-        let output = stranger
-            .command(&krew)
-            .env("KREW_ROOT", &root)
-            .env("KREW_NO_UPGRADE_CHECK", "1")
-            .args(args)
-            .output();
-        Answer::of(output.expect("krew runs")).good()
-    };
-    for (name, manifest) in manifests(&dist) {
-        let uri = manifest["spec"]["platforms"][0]["uri"]
-            .as_str()
-            .expect("a URI");
-        let archive = dist.join(uri.rsplit('/').next().expect("a name"));
-        krew_runs(
-            &stranger,
-            &[
-                "install",
-                &format!(
-                    "--manifest={}",
-                    dist.join("krew").join(format!("{name}.yaml")).display()
-                ),
-                &format!("--archive={}", archive.display()),
-            ],
-        );
-    }
-    stranger.on_path(root.join("bin"));
-    works(&stranger);
-    krew_runs(
-        &stranger,
-        &["index", "add", "kubectl-etcd", &index.display().to_string()],
-    );
-    let found = krew_runs(&stranger, &["search", "etcd"]);
-    assert!(
-        found.stdout.contains("kubectl-etcd/etcd-health"),
-        "{found:?}"
     );
 }

@@ -152,6 +152,7 @@ pub fn dist_into(folder: &Path) {
     let out = folder.display().to_string();
     let output = Command::new(XTASK)
         .args(["dist", "--from", &from, "--out", &out])
+        .args(["--repository", "https://example.com/kubectl-etcd"])
         .output()
         .expect("xtask runs");
     Answer::of(output).good();

@@ -14,6 +14,8 @@ use cli::invocation::PLUGINS;
 use cli::output::Printer;
 use docker_inspect_run::NAMES as INSPECT_RUN;
 
+use crate::dist::krew::Krew;
+
 /// Prefixes below which docker looks for plugins by itself
 /// (docker/cli, cli-plugins/manager/manager_unix.go), and zsh for completion.
 const SYSTEM: [&str; 2] = ["/usr/local", "/usr"];
@@ -27,6 +29,9 @@ pub struct Install {
     /// Take the binaries from this directory instead of building them
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
+    /// Install through krew, replacing any installed version of these plugins
+    #[arg(long, conflicts_with = "prefix")]
+    krew: bool,
 }
 
 impl Install {
@@ -37,10 +42,15 @@ impl Install {
             None => default_prefix()?,
         };
         let prefix = std::path::absolute(&prefix).map_err(|error| unusable(&prefix, error))?;
+        let krew = self.krew.then(Krew::find).transpose()?;
         let programs = match self.from {
             Some(folder) => folder,
             None => build(printer)?,
         };
+        if let Some(krew) = krew {
+            krew.install(&programs, &root().join("target/krew"), printer)?;
+            return Ok(ExitCode::SUCCESS);
+        }
         let bin = prefix.join("bin");
         for names in PLUGINS {
             copy_program(&programs, &bin, names.file, printer)?;

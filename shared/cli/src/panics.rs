@@ -10,9 +10,6 @@ use crate::output::Printer;
 /// "Could not tell" or "failed" in every program of ours.
 const EXIT_CODE: i32 = 1;
 
-/// Where people tell us.
-const ISSUES: &str = "https://github.com/kubectl-etcd/kubectl-etcd/issues";
-
 /// Makes a panic on any thread end the program as every other failure does: one sentence, a hint and
 /// exit code 1, where Rust would print a trace and abort. For the first line of a `main`.
 #[expect(clippy::exit, reason = "after a panic there is nothing to return to")]
@@ -38,9 +35,7 @@ fn fault(location: Option<&Location<'_>>) -> ShownError {
         "internal error (version {}, {place})",
         env!("CARGO_PKG_VERSION")
     ))
-    .hinted(format!(
-        "please report this line, and what you ran, at {ISSUES}"
-    ))
+    .hinted("this is a bug; please report this message and the command that you ran")
 }
 
 /// A file of a dependency without the folders of the machine that built the program.
@@ -75,12 +70,9 @@ mod tests {
             .unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{said}");
+        assert!(said.starts_with("error: internal error"), "{said}");
         assert!(
-            said.starts_with("error: this program has a fault"),
-            "{said}"
-        );
-        assert!(
-            said.contains("panics.rs:") && said.contains(ISSUES),
+            said.contains("panics.rs:") && said.contains("please report"),
             "{said}"
         );
         for never in ["panicked at", "RUST_BACKTRACE", "hunter2"] {

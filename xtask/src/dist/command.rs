@@ -9,7 +9,7 @@ use clap::Args;
 use cli::output::Printer;
 
 use super::archive::{self, Entry};
-use super::manifest::{RELEASES, archive_name};
+use super::manifest::{REPOSITORY, archive_name};
 use super::package::{self, Package};
 use super::platform::Platform;
 use super::{build, checksums, index, manifest, sbom};
@@ -32,9 +32,9 @@ pub struct Dist {
     /// Where everything goes
     #[arg(long, value_name = "DIR", default_value = "target/dist")]
     out: PathBuf,
-    /// Where the archives will be downloaded from, before the version
-    #[arg(long, value_name = "URL", default_value = RELEASES)]
-    base_url: String,
+    /// The repository whose releases hold the archives (default: `repository` in Cargo.toml)
+    #[arg(long, value_name = "URL", default_value = REPOSITORY)]
+    repository: String,
 }
 
 /// The version with krew's `v`.
@@ -68,7 +68,7 @@ impl Dist {
         let sums = checksums::write(&out, &files).map_err(|error| unusable(&out, error))?;
         let templates = root.join("krew/templates");
         let to = out.join("krew");
-        let manifests = manifest::write(&templates, &out, &to, VERSION, &self.base_url)?;
+        let manifests = manifest::write(&templates, &out, &to, VERSION, &self.repository)?;
         index::write(&out.join("krew-index"), &manifests, VERSION)?;
         for file in files.iter().chain([&sums]).chain(&manifests) {
             printer.data(&file.display().to_string());
@@ -76,6 +76,15 @@ impl Dist {
         printer.data(&out.join("krew-index").display().to_string());
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Packs the binaries in `programs` for this machine. Returns each one's krew manifest and archive.
+pub fn pack_for_krew(programs: &Path, out: &Path) -> Result<Vec<(PathBuf, PathBuf)>, ShownError> {
+    let root = root()?;
+    fs::create_dir_all(out).map_err(|error| unusable(out, error))?;
+    let archives = pack(&root, programs, &Platform::of_this_machine()?, out)?;
+    let manifests = manifest::write(&root.join("krew/templates"), out, out, VERSION, REPOSITORY)?;
+    Ok(manifests.into_iter().zip(archives).collect())
 }
 
 fn root() -> Result<PathBuf, ShownError> {

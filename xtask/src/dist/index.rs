@@ -75,9 +75,6 @@ const README: &str = "\
 # krew index of kubectl-etcd
 
 Made by `cargo xtask dist` of the project; do not edit.
-
-    kubectl krew index add kubectl-etcd https://github.com/kubectl-etcd/krew-index.git
-    kubectl krew install kubectl-etcd/etcd-health kubectl-etcd/etcd-replace
 ";
 
 #[cfg(test)]

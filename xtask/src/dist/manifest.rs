@@ -9,8 +9,8 @@ use super::checksums::sha256;
 use super::package::{self, Package};
 use super::platform;
 
-/// Where a release's archives are found.
-pub const RELEASES: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/releases/download");
+/// The `repository` setting of Cargo.toml. It is empty until the project is published.
+pub const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
 /// The name of an archive.
 pub fn archive_name(package: &Package, version: &str, platform: &platform::Platform) -> String {
@@ -27,18 +27,18 @@ pub fn write(
     archives: &Path,
     to: &Path,
     version: &str,
-    base_url: &str,
+    repository: &str,
 ) -> Result<Vec<PathBuf>, ShownError> {
     fs::create_dir_all(to).map_err(|error| unusable(to, error))?;
     let mut written = Vec::new();
     for package in &package::ALL {
         let template = templates.join(format!("{}.yaml", package.krew));
         let text = fs::read_to_string(&template).map_err(|error| unusable(&template, error))?;
-        let platforms = platforms(package, archives, version, base_url)?;
+        let platforms = platforms(package, archives, version, repository)?;
         if platforms.is_empty() {
             continue;
         }
-        let text = render(&text, version, &platforms);
+        let text = render(&text, version, repository, &platforms);
         let path = to.join(format!("{}.yaml", package.krew));
         fs::write(&path, text).map_err(|error| unusable(&path, error))?;
         written.push(path);
@@ -51,10 +51,15 @@ fn unusable(path: &Path, error: std::io::Error) -> ShownError {
 }
 
 /// The template's comment lines say how it is used and are left out.
-fn render(template: &str, version: &str, platforms: &str) -> String {
+fn render(template: &str, version: &str, repository: &str, platforms: &str) -> String {
+    let homepage = match repository {
+        "" => String::new(),
+        _ => format!("  homepage: {repository}\n"),
+    };
     let lines = template.lines().filter(|line| !line.starts_with('#'));
     let text: String = lines.map(|line| format!("{line}\n")).collect();
     text.replace("{{version}}", version)
+        .replace("{{homepage}}\n", &homepage)
         .replace("{{platforms}}\n", platforms)
 }
 
@@ -62,8 +67,13 @@ fn platforms(
     package: &Package,
     archives: &Path,
     version: &str,
-    base_url: &str,
+    repository: &str,
 ) -> Result<String, ShownError> {
+    // krew requires a URI even when `--archive` names the file.
+    let location = match repository {
+        "" => "file://.".to_owned(),
+        _ => format!("{repository}/releases/download/{version}"),
+    };
     let mut text = String::new();
     for platform in &platform::ALL {
         let name = archive_name(package, version, platform);
@@ -74,7 +84,7 @@ fn platforms(
         let sha256 = sha256(&archive).map_err(|error| unusable(&archive, error))?;
         text.push_str(&format!(
             "  - selector:\n      matchLabels:\n        os: {}\n        arch: {}\n    \
-             uri: {base_url}/{version}/{name}\n    sha256: {sha256}\n    bin: {}{}\n",
+             uri: {location}/{name}\n    sha256: {sha256}\n    bin: {}{}\n",
             platform.os,
             platform.arch,
             package.program,

@@ -8,6 +8,7 @@ mod build;
 mod checksums;
 mod command;
 mod index;
+pub mod krew;
 mod manifest;
 pub mod package;
 pub mod platform;

@@ -61,6 +61,11 @@ impl Platform {
         })
     }
 
+    pub fn of_this_machine() -> Result<Self, ShownError> {
+        use std::env::consts::{ARCH, OS};
+        Self::of(&format!("{ARCH}-{}", OS.replace("macos", "apple")))
+    }
+
     /// `linux_amd64`, as in the names of archives.
     pub fn label(&self) -> String {
         format!("{}_{}", self.os, self.arch)

@@ -3,7 +3,7 @@
 //! From `docker inspect` back to the command that made the container. Pure: no I/O in here.
 //!
 //! `Source` (raw inspect data) → [`Request`] (what was asked for, as the Engine API takes it) →
-//! [`RunSpec`] (the command's options as data) → text. `docs/guides/inspect-run.md` has the rules.
+//! [`RunSpec`] (the command's options as data) → text. `docs/reference/inspect-run.md` has the rules.
 
 mod build;
 mod change;
