@@ -12,11 +12,11 @@ use crate::cases::{Case, Outcome, check, pairs, random, singles};
 use crate::lab::{Engine, podman, sid, system, trixie};
 
 /// Random cases an engine; `cargo xtask soak inspect` asks for more.
-const CASES: u32 = 24;
+const CASES: u32 = 8;
 const MORE_CASES: &str = "INSPECT_RUN_CASES";
 
-/// podman gets one of so many rows of the covering array.
-const PODMANS_ROWS: usize = 8;
+/// In CI, all engines but the newest get one in this many rows of the covering array.
+const SAMPLE_STEP: usize = 8;
 
 /// What single variants an engine (or its client) does not take, and why. All others must be.
 const REFUSED: &[(&str, &str, &str)] = &[
@@ -31,6 +31,26 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("podman", "-p", "invalid syntax"),
     ("podman", "--log-driver", "invalid log driver"),
 ];
+
+/// Tests run on the same engine at the same time, as threads or as processes.
+fn unique_name() -> String {
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    format!(
+        "c{}x{}",
+        std::process::id(),
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    )
+}
+
+/// A sample of the covering array's rows, or all of them in a soak.
+fn sampled_pairs(engine: &Engine) -> Vec<Case> {
+    let step = if std::env::var_os(MORE_CASES).is_some() {
+        1
+    } else {
+        SAMPLE_STEP
+    };
+    pairs(engine.api()).into_iter().step_by(step).collect()
+}
 
 /// What happened to many cases.
 #[derive(Default)]
@@ -56,7 +76,7 @@ fn check_all(engine: &Engine, cases: Vec<Case>, start: Option<usize>) -> Tally {
                     };
                     let index = next.fetch_add(1, Ordering::Relaxed);
                     let start = start.is_some_and(|each| index.is_multiple_of(each));
-                    match check(engine, &case, &format!("c{index}"), start) {
+                    match check(engine, &case, &unique_name(), start) {
                         Outcome::Exact { ran } => {
                             tally.exact.fetch_add(1, Ordering::Relaxed);
                             tally.ran.fetch_add(usize::from(ran), Ordering::Relaxed);
@@ -102,7 +122,7 @@ fn refuses_only_what_is_known(engine: &Engine, tally: &Tally) {
             command: 0,
             ..case.clone()
         };
-        match check(engine, &again, "again", false) {
+        match check(engine, &again, &unique_name(), false) {
             Outcome::Refused(_) => {}
             Outcome::Exact { .. } => continue,
             Outcome::Wrong(text) => panic!("{text}"),
@@ -120,9 +140,9 @@ fn refuses_only_what_is_known(engine: &Engine, tally: &Tally) {
     }
 }
 
-fn holds_for_pairs(engine: &Engine) {
+fn holds_for_pairs(engine: &Engine, rows: Vec<Case>) {
     // What runs shows more than what was asked for: some rows are started too.
-    let tally = check_all(engine, pairs(engine.api()), Some(8));
+    let tally = check_all(engine, rows, Some(8));
     let refused = tally.refused.into_inner().unwrap();
     let refused: Vec<_> = refused
         .iter()
@@ -142,7 +162,7 @@ fn holds_for_random_cases(engine: &Engine) {
     let count = AtomicUsize::new(0);
     let done = TestRunner::new(config).run(&random(engine.api()), |case| {
         let index = count.fetch_add(1, Ordering::Relaxed);
-        match check(engine, &case, &format!("r{index}"), index.is_multiple_of(4)) {
+        match check(engine, &case, &unique_name(), index.is_multiple_of(4)) {
             Outcome::Refused(_) => Err(TestCaseError::reject("refused by the engine")),
             Outcome::Exact { .. } => Ok(()),
             Outcome::Wrong(text) => Err(TestCaseError::fail(text)),
@@ -176,30 +196,23 @@ fn every_option_through_podmans_socket() {
 
 #[test]
 fn options_beside_each_other_on_debian_bookworms_engine() {
-    holds_for_pairs(system());
+    holds_for_pairs(system(), sampled_pairs(system()));
 }
 
 #[test]
 fn options_beside_each_other_on_debian_trixies_engine() {
-    holds_for_pairs(trixie());
+    holds_for_pairs(trixie(), sampled_pairs(trixie()));
 }
 
 #[test]
 fn options_beside_each_other_on_debian_sids_engine() {
-    holds_for_pairs(sid());
+    holds_for_pairs(sid(), pairs(sid().api()));
 }
 
 #[test]
 fn options_beside_each_other_through_podmans_socket() {
-    // It takes a second for each: some rows of the array, and all in a soak.
-    let each = if std::env::var_os(MORE_CASES).is_some() {
-        1
-    } else {
-        PODMANS_ROWS
-    };
     let engine = podman();
-    let rows = pairs(engine.api()).into_iter().step_by(each).collect();
-    refuses_only_what_is_known(engine, &check_all(engine, rows, None));
+    refuses_only_what_is_known(engine, &check_all(engine, sampled_pairs(engine), None));
 }
 
 #[test]

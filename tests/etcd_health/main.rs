@@ -5,7 +5,6 @@
 mod access;
 mod bad_input;
 mod completion;
-mod faults;
 mod files;
 mod incident;
 mod journald;

@@ -2,8 +2,8 @@
 
 //! How the tests run the plugin and read its answer.
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::Path;
+use std::process::Command;
 
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, SharedLab};
@@ -30,14 +30,6 @@ pub fn break_second(lab: &Lab, fault: &str) {
     lab.break_(fault, 1).expect("the fault is applied");
 }
 
-/// The same with an etcd of the 3.5 series.
-pub fn lab_35() -> SharedLab {
-    let spec = LabSpec::named("health35")
-        .etcd("3.5.16")
-        .expect("the release is known");
-    Lab::shared(spec).expect("the lab comes up")
-}
-
 /// One run of the plugin: nothing of the caller's environment names a cluster, and caches and
 /// settings are in a folder of the run's own.
 pub struct Run {
@@ -52,23 +44,11 @@ impl Run {
 
     pub fn with(program: impl AsRef<Path>) -> Self {
         let home = tempfile::tempdir().expect("a temporary folder");
-        let mut command = Command::new(program.as_ref());
-        for (name, _) in std::env::vars() {
-            let names_a_cluster = ["ETCDCTL_", "DOCKER_", "KUBE"]
-                .iter()
-                .any(|p| name.starts_with(p));
-            if names_a_cluster {
-                command.env_remove(name);
-            }
-        }
-        command.env("HOME", home.path()).env("NO_COLOR", "1");
+        let mut command = lab::user_command(program.as_ref(), home.path());
         // A busy test machine needs longer for a log-in by ssh than the tool gives a dead node.
         command
             .env("ETCDCTL_DIAL_TIMEOUT", "5s")
             .env("ETCDCTL_COMMAND_TIMEOUT", "15s");
-        command
-            .env_remove("XDG_CACHE_HOME")
-            .env_remove("XDG_CONFIG_HOME");
         Self {
             command,
             _home: home,
@@ -104,8 +84,16 @@ impl Run {
     }
 
     pub fn run(mut self) -> Answer {
-        let output = self.command.output().expect("the plugin runs");
-        Answer::of(output)
+        let lab::Output {
+            code,
+            stdout,
+            stderr,
+        } = lab::Output::of(&mut self.command);
+        Answer {
+            code: code.unwrap_or(-1),
+            stdout,
+            stderr,
+        }
     }
 }
 
@@ -118,24 +106,6 @@ pub struct Answer {
 }
 
 impl Answer {
-    fn of(output: Output) -> Self {
-        let answer = Self {
-            code: output.status.code().unwrap_or(-1),
-            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-        };
-        answer.is_clean();
-        answer
-    }
-
-    /// Holds for every run whatever it is about: no panic, no key, no password.
-    fn is_clean(&self) {
-        let all = format!("{}{}", self.stdout, self.stderr);
-        for never in ["panicked at", "RUST_BACKTRACE", "PRIVATE KEY", "s3cret"] {
-            assert!(!all.contains(never), "{never:?} in the output:\n{all}");
-        }
-    }
-
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.stdout)
             .unwrap_or_else(|error| panic!("no JSON on stdout ({error}):\n{self:?}"))
@@ -144,30 +114,12 @@ impl Answer {
 
 /// The flags for the lab's endpoints and certificates.
 pub fn endpoint_flags(lab: &Lab) -> Vec<String> {
-    let file = |path: PathBuf| path.display().to_string();
-    vec![
-        "--endpoints".to_owned(),
-        lab.endpoints(),
-        "--cacert".to_owned(),
-        file(lab.ca()),
-        "--cert".to_owned(),
-        file(lab.client_cert()),
-        "--key".to_owned(),
-        file(lab.client_key()),
-    ]
+    lab.endpoint_flags()
 }
 
 /// The flags for the lab's engines, one a node.
 pub fn docker_flags(lab: &Lab) -> Vec<String> {
-    lab.nodes()
-        .iter()
-        .flat_map(|node| {
-            [
-                "--docker-host".to_owned(),
-                format!("{}={}", node.name, node.docker_host()),
-            ]
-        })
-        .collect()
+    lab.docker_flags()
 }
 
 /// Ids of the findings about a subject's name, worst first.

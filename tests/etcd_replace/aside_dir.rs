@@ -19,26 +19,24 @@ fn on_node(stand: &Stand, words: &[&str]) -> String {
 
 /// A received snapshot that nobody took away fills the disk to its last block: there is no room even for
 /// the tool's lock file. Killed while it copies, it goes on with the flags of its beginning.
-#[test]
-fn the_data_of_a_full_disk_leaves_it() {
-    let stand = Stand::broken("disk-full", 1);
+pub fn the_data_of_a_full_disk_leaves_it(stand: &Stand) {
     let name = stand.name(1);
     let snap = "/var/lib/etcd/member/snap";
     let received = format!("{snap}/{RECEIVED}");
-    on_node(&stand, &["mv", "/var/lib/etcd/filler-1M", &received]);
+    on_node(stand, &["mv", "/var/lib/etcd/filler-1M", &received]);
     let there = stand.lab.node(1).host_path(FOLDER);
     let _ = fs::remove_dir_all(&there);
     let flags = ["--aside-dir", FOLDER];
 
-    let said = assert_refused_with(&stand, &name, &flags, "aside-dir", 0, 1);
+    let said = assert_refused_with(stand, &name, &flags, "aside-dir", 0, 1);
     assert!(said.contains("is not there"), "{said}");
     assert!(!there.exists(), "it is never made");
     fs::create_dir(&there).unwrap();
     let link = format!("{snap}/link");
-    on_node(&stand, &["ln", "-s", "db", &link]);
-    let said = assert_refused_with(&stand, &name, &flags, "data-not-copyable", 0, 1);
+    on_node(stand, &["ln", "-s", "db", &link]);
+    let said = assert_refused_with(stand, &name, &flags, "data-not-copyable", 0, 1);
     assert!(said.contains("snap/link"), "{said}");
-    on_node(&stand, &["rm", &link]);
+    on_node(stand, &["rm", &link]);
 
     let plan = stand.replace(&["plan", &name, "--aside-dir", FOLDER]);
     assert_eq!(plan.code, Some(4), "{plan:?}");
@@ -49,7 +47,7 @@ fn the_data_of_a_full_disk_leaves_it() {
     assert_eq!(output.code, Some(0), "{output:?}");
     stand.assert_whole();
 
-    let left = on_node(&stand, &["ls", "/var/lib/etcd"]);
+    let left = on_node(stand, &["ls", "/var/lib/etcd"]);
     assert!(!left.contains("before-"), "{left}");
     let copies: Vec<_> = fs::read_dir(&there)
         .unwrap()

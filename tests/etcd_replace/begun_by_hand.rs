@@ -4,9 +4,7 @@
 
 use crate::stand::Stand;
 
-#[test]
-fn a_leftover_force_new_cluster_does_not_come_along() {
-    let stand = Stand::broken("leftover-force-new-cluster", 1);
+pub fn a_leftover_force_new_cluster_does_not_come_along(stand: &Stand) {
     stand.lab.node(1).docker(["stop", "etcd"]).ok().unwrap();
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     assert_eq!(output.code, Some(0), "{output:?}");

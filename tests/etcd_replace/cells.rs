@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Every cell of `docs/reference/replace-start-table.md`: what is there decides where it starts.
+//!
+//! The public checks that take only a `Stand` run in `faults.rs`, after the diagnosis of their fault.
 
 use lab::{Node, PATIENCE};
 use replacement::start::{ENTRIES, PROCESSES, start};
@@ -68,11 +70,9 @@ fn listed_started_running_as_member() {
     stand.lab.only_looked();
 }
 
-#[test]
-fn listed_started_running_foreign() {
-    let stand = Stand::broken("foreign-single-member", TARGET);
+pub fn listed_started_running_foreign(stand: &Stand) {
     cured(
-        &stand,
+        stand,
         EntryState::ListedStarted,
         ProcessState::RunningForeign,
     );
@@ -90,14 +90,8 @@ fn listed_started_running_silent() {
     );
 }
 
-#[test]
-fn listed_started_crash_looping() {
-    let stand = Stand::broken("page-zeroed", TARGET);
-    cured(
-        &stand,
-        EntryState::ListedStarted,
-        ProcessState::CrashLooping,
-    );
+pub fn listed_started_crash_looping(stand: &Stand) {
+    cured(stand, EntryState::ListedStarted, ProcessState::CrashLooping);
 }
 
 #[test]
@@ -150,11 +144,9 @@ fn listed_unstarted_running_foreign() {
 
 /// As the incident's owner left it: removed, wiped, added again, started with `new` and a list
 /// whose members want nothing to do with it.
-#[test]
-fn listed_unstarted_running_silent() {
-    let stand = Stand::broken("wiped-new-other-list", TARGET);
+pub fn listed_unstarted_running_silent(stand: &Stand) {
     cured(
-        &stand,
+        stand,
         EntryState::ListedUnstarted,
         ProcessState::RunningSilent,
     );
@@ -163,11 +155,9 @@ fn listed_unstarted_running_silent() {
 
 /// Started under a name that its own list lacks: the entry at its peer URL has no name yet, so the
 /// container's own is right, and the list has to follow.
-#[test]
-fn listed_unstarted_crash_looping() {
-    let stand = Stand::broken("name-not-in-list", TARGET);
+pub fn listed_unstarted_crash_looping(stand: &Stand) {
     cured(
-        &stand,
+        stand,
         EntryState::ListedUnstarted,
         ProcessState::CrashLooping,
     );
@@ -184,10 +174,8 @@ fn listed_unstarted_stopped() {
     cured(&stand, EntryState::ListedUnstarted, ProcessState::Stopped);
 }
 
-#[test]
-fn listed_unstarted_absent() {
-    let stand = Stand::broken("member-added-never-started", TARGET);
-    refused(&stand, "process-absent");
+pub fn listed_unstarted_absent(stand: &Stand) {
+    refused(stand, "process-absent");
 }
 
 /// Cut off, it never hears of its removal and runs on from its old data.
@@ -224,10 +212,8 @@ fn not_listed_running_silent() {
     cured(&stand, EntryState::NotListed, ProcessState::RunningSilent);
 }
 
-#[test]
-fn not_listed_crash_looping() {
-    let stand = Stand::broken("stale-data-after-removal", TARGET);
-    cured(&stand, EntryState::NotListed, ProcessState::CrashLooping);
+pub fn not_listed_crash_looping(stand: &Stand) {
+    cured(stand, EntryState::NotListed, ProcessState::CrashLooping);
 }
 
 #[test]
@@ -254,7 +240,7 @@ fn every_cell_of_the_table_has_its_test() {
         for process in PROCESSES {
             let [entry, process] = [serde_json::to_value(entry), serde_json::to_value(process)]
                 .map(|value| value.unwrap().as_str().unwrap().replace('-', "_"));
-            let test = format!("fn {entry}_{process}()");
+            let test = format!("fn {entry}_{process}(");
             assert!(source.contains(&test), "{test}");
         }
     }

@@ -15,6 +15,7 @@ mod crash_etcd;
 mod crash_journal;
 mod cures;
 mod etcd_proxy;
+mod faults;
 mod incident;
 mod interruptions;
 mod outages;

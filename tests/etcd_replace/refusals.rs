@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! What is refused, and that a refusal changes nothing.
+//!
+//! The public checks that take only a `Stand` run in `faults.rs`, after the diagnosis of their fault.
 
 use std::fs;
 use std::process::Command;
@@ -44,10 +46,8 @@ fn a_healthy_member() {
     stand.lab.only_looked();
 }
 
-#[test]
-fn quorum_lost_names_the_survivor_to_start_from() {
-    let stand = Stand::broken("two-down", 1);
-    let text = assert_refused(&stand, &stand.name(1), "quorum-lost", 0, 1);
+pub fn quorum_lost_names_the_survivor_to_start_from(stand: &Stand) {
+    let text = assert_refused(stand, &stand.name(1), "quorum-lost", 0, 1);
     assert!(text.contains("highest raft index"), "{text}");
 }
 
@@ -69,7 +69,7 @@ fn another_member_was_added_and_never_started() {
     until("a stranger in the list", PATIENCE, || {
         let add = stand.lab.etcdctl_on([stand.lab.node(0)]);
         let add = add.args(["member", "add", "stranger", "--learner"]);
-        let asked = add.arg("--peer-urls=https://10.78.250.1:2380").ok();
+        let asked = add.arg("--peer-urls=https://127.0.0.1:9").ok();
         let members = stand.lab.member_list(0).unwrap_or_default();
         if members.len() == 3 {
             Ok(())
@@ -93,9 +93,18 @@ fn a_second_voter_beside_a_single_one() {
     assert_refused_with(&stand, &stand.name(1), &flags, "voter-beside-one", 0, 1);
 }
 
+/// A refusal changes nothing, so these checks share one broken member.
 #[test]
-fn an_engine_that_cannot_be_reached() {
+fn missing_prerequisites_are_refused() {
     let stand = Stand::broken("multiref", 1);
+    an_engine_that_cannot_be_reached(&stand);
+    no_room_for_the_snapshot(&stand);
+    a_helper_that_is_not_there_or_does_not_run(&stand);
+    another_replacement_is_in_progress(&stand);
+    another_container_lives_on_this_one(&stand);
+}
+
+fn an_engine_that_cannot_be_reached(stand: &Stand) {
     let before = stand.picture(0, 1);
     let others: Vec<String> = [0, 2]
         .iter()
@@ -169,9 +178,7 @@ fn a_stray_container_does_not_hide_the_member() {
     stand.assert_whole();
 }
 
-#[test]
-fn a_database_held_by_another_process_is_put_back_as_it_was() {
-    let stand = Stand::broken("db-locked", 1);
+pub fn a_database_held_by_another_process_is_put_back_as_it_was(stand: &Stand) {
     let before = stand.inspect(1, "etcd");
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     assert_eq!(output.code, Some(3), "{output:?}");
@@ -183,10 +190,8 @@ fn a_database_held_by_another_process_is_put_back_as_it_was() {
     assert_eq!(stand.containers(1), ["etcd"]);
 }
 
-#[test]
-fn a_disk_that_became_read_only() {
-    let stand = Stand::broken("disk-read-only", 1);
-    assert_refused(&stand, &stand.name(1), "data-not-writable", 0, 1);
+pub fn a_disk_that_became_read_only(stand: &Stand) {
+    assert_refused(stand, &stand.name(1), "data-not-writable", 0, 1);
 }
 
 #[test]
@@ -216,10 +221,8 @@ fn stop_second(stand: &Stand) {
     stand.lab.node(1).stop_etcd().unwrap();
 }
 
-#[test]
-fn a_list_that_no_quorum_answers() {
-    let stand = Stand::broken("two-down", 1);
-    assert_refused(&stand, &stand.name(1), "list-not-current", 0, 1);
+pub fn a_list_that_no_quorum_answers(stand: &Stand) {
+    assert_refused(stand, &stand.name(1), "list-not-current", 0, 1);
 }
 
 #[test]
@@ -231,18 +234,14 @@ fn the_only_member() {
     assert_refused(&stand, &stand.name(0), "single-member", 0, 0);
 }
 
-#[test]
-fn another_member_is_down() {
-    let stand = Stand::broken("one-down", 2);
+pub fn another_member_is_down(stand: &Stand) {
     let flags = ["--even-if-healthy"];
-    let text = assert_refused_with(&stand, &stand.name(1), &flags, "quorum-would-be-lost", 0, 2);
-    assert!(text.contains(&stand.lab.node(2).member_name()), "{text}");
+    let text = assert_refused_with(stand, &stand.name(2), &flags, "quorum-would-be-lost", 0, 1);
+    assert!(text.contains(&stand.lab.node(1).member_name()), "{text}");
 }
 
-#[test]
-fn a_paused_process() {
-    let stand = Stand::broken("process-paused", 1);
-    let text = assert_refused(&stand, &stand.name(1), "process-paused", 0, 1);
+pub fn a_paused_process(stand: &Stand) {
+    let text = assert_refused(stand, &stand.name(1), "process-paused", 0, 1);
     assert!(text.contains("docker unpause"), "{text}");
 }
 
@@ -291,11 +290,9 @@ fn a_container_that_does_not_say_its_name() {
     assert_refused(&stand, &address, "unknown-settings", 0, 1);
 }
 
-#[test]
-fn another_member_is_a_learner() {
-    let stand = Stand::broken("learner-stuck", 2);
+pub fn another_member_is_a_learner(stand: &Stand) {
     let flags = ["--even-if-healthy"];
-    assert_refused_with(&stand, &stand.name(1), &flags, "another-learner", 0, 0);
+    assert_refused_with(stand, &stand.name(2), &flags, "another-learner", 0, 0);
 }
 
 #[test]
@@ -332,15 +329,13 @@ fn a_survivor_with_force_new_cluster() {
     assert!(text.contains("--unset-arg force-new-cluster"), "{text}");
 }
 
-#[test]
-fn another_replacement_is_in_progress() {
-    let stand = Stand::broken("multiref", 1);
+fn another_replacement_is_in_progress(stand: &Stand) {
     let holder = r#"{"run":"theirs","who":"ann@there","since":"2026-11-22T10:00:00Z"}"#;
     let put = stand.lab.etcdctl_on([stand.lab.node(0)]);
     put.args(["put", "kubectl-etcd.io/replace/lock", holder])
         .ok()
         .unwrap();
-    let text = assert_refused(&stand, &stand.name(1), "another-replace", 0, 1);
+    let text = assert_refused(stand, &stand.name(1), "another-replace", 0, 1);
     assert!(text.contains("ann@there"), "{text}");
     stand
         .lab
@@ -353,7 +348,7 @@ fn another_replacement_is_in_progress() {
         .data_dir()
         .join(".kubectl-etcd-replace.lock");
     fs::write(&file, holder).unwrap();
-    assert_refused(&stand, &stand.name(1), "another-replace", 0, 1);
+    assert_refused(stand, &stand.name(1), "another-replace", 0, 1);
     fs::remove_file(file).unwrap();
 }
 
@@ -378,9 +373,7 @@ fn a_survivor_marked_corrupt() {
 }
 
 /// A file system of 64 kB for the snapshot: there is not even room for the beginning.
-#[test]
-fn no_room_for_the_snapshot() {
-    let stand = Stand::broken("multiref", 1);
+fn no_room_for_the_snapshot(stand: &Stand) {
     let folder = stand.state.path().join("small");
     fs::create_dir(&folder).unwrap();
     let mount = Command::new("mount")
@@ -419,15 +412,13 @@ fn an_image_whose_version_cannot_be_read() {
     assert!(text.contains("--trust-image-version"), "{text}");
 }
 
-#[test]
-fn a_helper_that_is_not_there_or_does_not_run() {
-    let stand = Stand::broken("multiref", 1);
+fn a_helper_that_is_not_there_or_does_not_run(stand: &Stand) {
     let flags = ["--helper-binary", "/nowhere/helper"];
-    assert_refused_with(&stand, &stand.name(1), &flags, "no-helper", 0, 1);
+    assert_refused_with(stand, &stand.name(1), &flags, "no-helper", 0, 1);
     let file = stand.state.path().join("helper");
     fs::write(&file, "no program").unwrap();
     let flags = ["--helper-binary", file.to_str().unwrap()];
-    assert_refused_with(&stand, &stand.name(1), &flags, "helper-failed", 0, 1);
+    assert_refused_with(stand, &stand.name(1), &flags, "helper-failed", 0, 1);
 }
 
 #[test]
@@ -485,10 +476,8 @@ fn settings_in_a_shells_words() {
     assert_refused(&stand, &stand.name(1), "config-file", 0, 1);
 }
 
-#[test]
-fn a_full_disk() {
-    let stand = Stand::broken("disk-full", 1);
-    let text = assert_refused(&stand, &stand.name(1), "no-room", 0, 1);
+pub fn a_full_disk(stand: &Stand) {
+    let text = assert_refused(stand, &stand.name(1), "no-room", 0, 1);
     assert!(text.contains("--even-if-no-room"), "{text}");
 }
 
@@ -547,9 +536,7 @@ fn a_container_of_a_compose_project() {
     assert!(text.contains("\"shop\""), "{text}");
 }
 
-#[test]
-fn another_container_lives_on_this_one() {
-    let stand = Stand::broken("multiref", 1);
+fn another_container_lives_on_this_one(stand: &Stand) {
     let image = stand.lab.image().to_owned();
     let run = stand
         .lab
@@ -560,15 +547,13 @@ fn another_container_lives_on_this_one() {
         .arg("idle")
         .ok()
         .unwrap();
-    let text = assert_refused(&stand, &stand.name(1), "referring-containers", 0, 1);
+    let text = assert_refused(stand, &stand.name(1), "referring-containers", 0, 1);
     assert!(text.contains("\"beside\" (its volumes)"), "{text}");
 }
 
-#[test]
-fn a_certificate_that_has_expired() {
-    let stand = Stand::broken("cert-expired", 1);
+pub fn a_certificate_that_has_expired(stand: &Stand) {
     let flags = ["--even-if-healthy"];
-    let text = assert_refused_with(&stand, &stand.name(1), &flags, "certificate-address", 0, 0);
+    let text = assert_refused_with(stand, &stand.name(1), &flags, "certificate-address", 0, 0);
     assert!(text.contains("--even-if-certificate"), "{text}");
 }
 

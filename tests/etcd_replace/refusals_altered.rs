@@ -24,9 +24,20 @@ fn replaced(mut bytes: Vec<u8>, from: &str, to: &str) -> Vec<u8> {
     bytes
 }
 
+/// A refusal changes nothing, so these checks share one broken member.
 #[test]
-fn two_entries_of_one_peer_url() {
+fn altered_responses_are_refused() {
     let stand = Stand::broken("multiref", TARGET);
+    two_entries_of_one_peer_url(&stand);
+    no_survivor_tells_its_version(&stand);
+    survivors_two_minor_versions_apart(&stand);
+    a_survivor_that_does_not_tell_its_hash(&stand);
+    a_snapshot_that_breaks_off(&stand);
+    a_snapshot_with_a_wrong_bit(&stand);
+    survivors_with_different_lists(&stand);
+}
+
+fn two_entries_of_one_peer_url(stand: &Stand) {
     let [one, other] = [0, 2].map(|node| stand.lab.node(node).peer_url());
     let proxy = EtcdProxy::altering(&stand.lab, move |_, name, bytes| {
         Altered::Whole(match name {
@@ -34,20 +45,12 @@ fn two_entries_of_one_peer_url() {
             _ => bytes,
         })
     });
-    assert_refused(
-        &stand,
-        &stand.name(TARGET),
-        "duplicate-peer-urls",
-        0,
-        TARGET,
-    );
+    assert_refused(stand, &stand.name(TARGET), "duplicate-peer-urls", 0, TARGET);
     drop(proxy);
 }
 
 /// A survivor that still holds an entry which the others removed (etcd#20967).
-#[test]
-fn survivors_with_different_lists() {
-    let stand = Stand::broken("multiref", TARGET);
+fn survivors_with_different_lists(stand: &Stand) {
     let old = Mutex::new(None);
     let proxy = EtcdProxy::altering(&stand.lab, move |node, name, bytes| {
         Altered::Whole(match (node, name) {
@@ -58,13 +61,11 @@ fn survivors_with_different_lists() {
     // From now on that is what it tells.
     stand.lab.member_list(2).unwrap();
     stand.lab.remove_member(TARGET).unwrap();
-    assert_refused(&stand, &stand.name(TARGET), "lists-differ", 0, TARGET);
+    assert_refused(stand, &stand.name(TARGET), "lists-differ", 0, TARGET);
     drop(proxy);
 }
 
-#[test]
-fn no_survivor_tells_its_version() {
-    let stand = Stand::broken("multiref", TARGET);
+fn no_survivor_tells_its_version(stand: &Stand) {
     let version = stand.lab.etcd_version().to_owned();
     let proxy = EtcdProxy::altering(&stand.lab, move |_, name, bytes| {
         Altered::Whole(match name {
@@ -72,13 +73,11 @@ fn no_survivor_tells_its_version() {
             _ => bytes,
         })
     });
-    assert_refused(&stand, &stand.name(TARGET), "version-unknown", 0, TARGET);
+    assert_refused(stand, &stand.name(TARGET), "version-unknown", 0, TARGET);
     drop(proxy);
 }
 
-#[test]
-fn survivors_two_minor_versions_apart() {
-    let stand = Stand::broken("multiref", TARGET);
+fn survivors_two_minor_versions_apart(stand: &Stand) {
     let version = stand.lab.etcd_version().to_owned();
     let newer = version.replacen("3.4.", "3.6.", 1);
     assert_ne!(version, newer);
@@ -89,27 +88,23 @@ fn survivors_two_minor_versions_apart() {
             _ => bytes,
         })
     });
-    let said = assert_refused(&stand, &stand.name(TARGET), "version-skew", 0, TARGET);
+    let said = assert_refused(stand, &stand.name(TARGET), "version-skew", 0, TARGET);
     assert!(said.contains(&expected), "{said}");
     drop(proxy);
 }
 
 /// Silence is no agreement.
-#[test]
-fn a_survivor_that_does_not_tell_its_hash() {
-    let stand = Stand::broken("multiref", TARGET);
+fn a_survivor_that_does_not_tell_its_hash(stand: &Stand) {
     let proxy = EtcdProxy::altering(&stand.lab, |node, name, bytes| match (node, name) {
         (2, "HashKV") => Altered::Cut(Vec::new()),
         _ => Altered::Whole(bytes),
     });
-    let said = assert_refused(&stand, &stand.name(TARGET), "hash-unknown", 0, TARGET);
+    let said = assert_refused(stand, &stand.name(TARGET), "hash-unknown", 0, TARGET);
     assert!(said.contains("--even-if-not-compared"), "{said}");
     drop(proxy);
 }
 
-#[test]
-fn a_snapshot_that_breaks_off() {
-    let stand = Stand::broken("multiref", TARGET);
+fn a_snapshot_that_breaks_off(stand: &Stand) {
     let proxy = EtcdProxy::altering(&stand.lab, |_, name, mut bytes| match name {
         "Snapshot" => {
             bytes.truncate(bytes.len() / 2);
@@ -117,14 +112,12 @@ fn a_snapshot_that_breaks_off() {
         }
         _ => Altered::Whole(bytes),
     });
-    assert_refused(&stand, &stand.name(TARGET), "snapshot-failed", 0, TARGET);
+    assert_refused(stand, &stand.name(TARGET), "snapshot-failed", 0, TARGET);
     drop(proxy);
 }
 
 /// One bit of it is another one than was sent.
-#[test]
-fn a_snapshot_with_a_wrong_bit() {
-    let stand = Stand::broken("multiref", TARGET);
+fn a_snapshot_with_a_wrong_bit(stand: &Stand) {
     let proxy = EtcdProxy::altering(&stand.lab, |_, name, mut bytes| {
         if name == "Snapshot" {
             let middle = bytes.len() / 2;
@@ -132,6 +125,6 @@ fn a_snapshot_with_a_wrong_bit() {
         }
         Altered::Whole(bytes)
     });
-    assert_refused(&stand, &stand.name(TARGET), "snapshot-damaged", 0, TARGET);
+    assert_refused(stand, &stand.name(TARGET), "snapshot-damaged", 0, TARGET);
     drop(proxy);
 }

@@ -37,12 +37,7 @@ fn command(stand: &Stand, words: &[&str]) -> Command {
 }
 
 fn rehearse(stand: &Stand, words: &[&str]) -> Output {
-    let output = command(stand, words).output().unwrap();
-    Output {
-        code: output.status.code(),
-        stdout: String::from_utf8(output.stdout).unwrap(),
-        stderr: String::from_utf8(output.stderr).unwrap(),
-    }
+    Output::of(&mut command(stand, words))
 }
 
 /// Everything on the engine: containers, networks, volumes.

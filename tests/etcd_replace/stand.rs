@@ -11,9 +11,12 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+pub use lab::Output;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, Leash, Node, PATIENCE, SharedLab, until};
 use serde_json::Value;
+
+const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 
 /// For what takes its time on a busy test machine: log-ins by ssh, a look at everything.
 pub const PATIENT: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=15s"];
@@ -22,14 +25,6 @@ pub const PATIENT: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=15s"];
 pub struct Stand {
     pub lab: SharedLab,
     pub state: tempfile::TempDir,
-}
-
-/// What the plugin did.
-#[derive(Debug)]
-pub struct Output {
-    pub code: Option<i32>,
-    pub stdout: String,
-    pub stderr: String,
 }
 
 impl Stand {
@@ -55,34 +50,37 @@ impl Stand {
 
     /// `--docker-host` for every node, over its socket.
     pub fn sockets(&self) -> Vec<String> {
-        let nodes = self.lab.members().iter();
-        nodes
-            .flat_map(|node| {
-                [
-                    "--docker-host".to_owned(),
-                    format!("{}={}", node.name, node.docker_host()),
-                ]
-            })
-            .collect()
+        self.lab.docker_flags()
     }
 
     pub fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kubectl-etcd_replace"));
+        self.command_of(Path::new(PLUGIN), words)
+    }
+
+    fn command_of(&self, program: &Path, words: &[&str]) -> Command {
+        let mut command = lab::user_command(program, self.state.path());
         command
             .args(words)
             .env("XDG_STATE_HOME", self.state.path().join("state"))
             .env("XDG_CACHE_HOME", self.state.path().join("cache"))
-            .env("XDG_CONFIG_HOME", self.state.path().join("config"))
-            .env("HOME", self.state.path())
-            .env_remove("KUBECONFIG")
-            .env_remove("DOCKER_HOST")
-            .stdin(Stdio::null());
-        for (name, _) in std::env::vars() {
-            if name.starts_with("ETCDCTL_") {
-                command.env_remove(name);
-            }
-        }
+            .env("XDG_CONFIG_HOME", self.state.path().join("config"));
         command
+    }
+
+    /// Runs etcd-health with access through the sockets and JSON output.
+    pub fn diagnose(&self, words: &[&str]) -> Output {
+        let health = lab::built(
+            PLUGIN.as_ref(),
+            "kubectl-etcd_health",
+            "kubectl-etcd-health",
+        );
+        let mut command = self.command_of(&health.unwrap(), words);
+        Output::of(
+            command
+                .arg("--output=json")
+                .args(self.sockets())
+                .args(PATIENT),
+        )
     }
 
     /// Runs the plugin with access through the sockets.
@@ -95,12 +93,7 @@ impl Stand {
 
     /// Runs the plugin with just these words.
     pub fn plain(&self, words: &[&str]) -> Output {
-        let output = self.command(words).output().unwrap();
-        Output {
-            code: output.status.code(),
-            stdout: String::from_utf8(output.stdout).unwrap(),
-            stderr: String::from_utf8(output.stderr).unwrap(),
-        }
+        Output::of(&mut self.command(words))
     }
 
     /// The plugin with access through ssh to the nodes.
@@ -175,39 +168,14 @@ impl Stand {
 
     /// Every member answers and is listed, and all hold the same data.
     pub fn assert_whole(&self) {
-        self.lab.wait_healthy(PATIENCE).unwrap();
-        let members = self.lab.member_list(0).unwrap();
-        assert_eq!(members.len(), self.lab.members().len(), "{members:?}");
-        let hashes = self.lab.hashes().unwrap();
-        let are_equal = hashes.windows(2).all(|pair| pair[0] == pair[1]);
-        assert!(are_equal, "{hashes:?}");
+        self.lab.assert_consistent();
     }
 
     /// etcd-health exits with 0; a slow disk of the test machine is no news.
     pub fn assert_well(&self) {
-        let health = lab::built(
-            env!("CARGO_BIN_EXE_kubectl-etcd_replace").as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        );
-        let tool = self.command(&[]);
-        let mut command = Command::new(health.unwrap());
-        for (key, value) in tool.get_envs() {
-            match value {
-                Some(value) => command.env(key, value),
-                None => command.env_remove(key),
-            };
-        }
-        let output = command
-            .args(["--output=json", "--fail-on=degraded"])
-            .args(self.sockets())
-            .args(PATIENT)
-            .stdin(Stdio::null())
-            .output()
-            .unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(0), "{text}");
-        let report: Value = serde_json::from_str(&text).unwrap();
+        let output = self.diagnose(&["--fail-on=degraded"]);
+        assert_eq!(output.code, Some(0), "{output:?}");
+        let report = output.json();
         let healthy = report["healthy_members"].as_array().unwrap().len();
         assert_eq!(healthy, self.lab.members().len(), "{report}");
     }

@@ -15,7 +15,7 @@ pub struct Entry {
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",
-        what: "300 random containers on each of three Docker engines, and options in pairs on podman: printed, made again, the same",
+        what: "300 random containers on each of three Docker engines, and all pairs of options on those and on podman: printed, made again, the same",
         cargo: &[
             "test",
             "--workspace",
@@ -24,7 +24,7 @@ pub const ENTRIES: &[Entry] = &[
             "docker_inspect_run",
             "--",
             "random_options",
-            "beside_each_other_through_podmans_socket",
+            "beside_each_other",
         ],
         env: &[("INSPECT_RUN_CASES", "300")],
     },
@@ -61,17 +61,17 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_REPLACE_OUTAGES", "all")],
     },
     Entry {
-        name: "replace-cures",
-        what: "every torn file and wrong page that a replacement cures",
+        name: "faults-3.5",
+        what: "the diagnosis of every fault on etcd 3.5.16",
         cargo: &[
             "test",
             "--workspace",
             "--features=lab",
             "--test",
             "etcd_replace",
-            "cures::torn",
+            "etcd_3_5_16_is_diagnosed",
         ],
-        env: &[("ETCD_REPLACE_CURES", "all")],
+        env: &[("ETCD_FAULTS", "all")],
     },
     Entry {
         name: "replace-pairs",
