@@ -215,3 +215,9 @@ pub fn number(text: &CStr, radix: u64) -> Option<u64> {
         sum.checked_mul(radix)?.checked_add(digit)
     })
 }
+
+/// Writes all of `bytes` to stdout.
+pub fn print(bytes: &[u8]) -> Result<()> {
+    // SAFETY: descriptor 1 is never closed by this program.
+    write_all(unsafe { rustix::stdio::stdout() }, bytes)
+}

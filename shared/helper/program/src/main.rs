@@ -12,6 +12,7 @@
 mod arguments;
 mod commands;
 mod files;
+mod frames;
 mod line;
 mod memory;
 mod start;

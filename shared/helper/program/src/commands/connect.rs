@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use core::ffi::CStr;
 use core::net::{IpAddr, SocketAddr};
 
 use rustix::event::{PollFd, PollFlags};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketFlags, SocketType};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `connect ADDRESS PORT`: stdin and stdout become a TCP connection from here to there. That it
-/// stands, or why it does not, is said on stderr; it ends when either side does.
+/// `connect ADDRESS PORT` or `connect PATH`: joins stdin and stdout to a TCP or Unix connection until
+/// either side closes. Success or failure is reported on stderr.
 pub fn run(words: Words) -> i32 {
     let address = words
         .get(1)
@@ -22,11 +23,13 @@ pub fn run(words: Words) -> i32 {
         .get(2)
         .and_then(|text| files::number(text, 10))
         .and_then(|port| u16::try_from(port).ok());
-    let (Some(address), Some(port)) = (address, port) else {
-        return super::usage(b"connect");
+    let socket = match (address, port, words.get(1)) {
+        (Some(address), Some(port), _) => open(SocketAddr::new(address, port)),
+        (_, _, Some(path)) if path.to_bytes().starts_with(b"/") => open_unix(path),
+        _ => return super::usage(b"connect"),
     };
     let line = Line::new("connect").text("path", words.get(1).unwrap_or(c"").to_bytes());
-    let socket = match open(SocketAddr::new(address, port)) {
+    let socket = match socket {
         Ok(socket) => socket,
         Err(error) => {
             line.failure("connect", error).print_aside();
@@ -46,6 +49,13 @@ fn open(to: SocketAddr) -> Result<OwnedFd, Errno> {
     };
     let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     rustix::io::retry_on_intr(|| rustix::net::connect(&socket, &to))?;
+    rustix::net::sockopt::set_tcp_nodelay(&socket, true)?;
+    Ok(socket)
+}
+
+fn open_unix(path: &CStr) -> Result<OwnedFd, Errno> {
+    let socket = rustix::net::socket(AddressFamily::UNIX, SocketType::STREAM, None)?;
+    rustix::net::connect(&socket, &SocketAddrUnix::new(path)?)?;
     Ok(socket)
 }
 

@@ -23,10 +23,7 @@ pub fn run(words: Words) -> i32 {
     };
     let line = Line::new("head").text("path", folder.to_bytes());
     match head(folder.to_bytes(), suffix.to_bytes()) {
-        Ok(Some(bytes)) => line
-            .flag("ok", true)
-            .number("bytes", bytes as u64)
-            .print(),
+        Ok(Some(bytes)) => line.flag("ok", true).number("bytes", bytes as u64).print(),
         Ok(None) => line
             .flag("ok", true)
             .number("bytes", 0)
@@ -47,7 +44,8 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
     let Some(first) = first(&opened, suffix).map_err(|error| ("list", error))? else {
         return Ok(None);
     };
-    path.push(first.as_bytes()).map_err(|error| ("path", error))?;
+    path.push(first.as_bytes())
+        .map_err(|error| ("path", error))?;
     let file = rustix::fs::open(
         path.as_c_str(),
         OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,

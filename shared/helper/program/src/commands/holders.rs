@@ -94,7 +94,7 @@ fn is_holder(processes: &OwnedFd, id: &[u8], words: Words) -> bool {
         && is_of_this_node(processes, id)
 }
 
-fn command_line(processes: &OwnedFd, id: &[u8], room: &mut [u8]) -> Result<usize> {
+pub fn command_line(processes: &OwnedFd, id: &[u8], room: &mut [u8]) -> Result<usize> {
     let mut path = Path::new(id)?;
     path.push(b"cmdline")?;
     let file = rustix::fs::openat(

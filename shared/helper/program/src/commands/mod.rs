@@ -2,6 +2,7 @@
 
 //! One file per command and the list of them.
 
+mod agent;
 mod connect;
 mod copy_part;
 mod exec;
@@ -9,6 +10,7 @@ mod head;
 mod holders;
 mod like;
 mod lock;
+mod machine;
 mod mkdir;
 mod probe;
 mod read;
@@ -63,6 +65,14 @@ pub fn run(words: Words) -> i32 {
         b"receive" => receive::run(words),
         b"serve" => serve::run(),
         b"wait" => wait::run(),
+        b"agent" => agent::run(),
+        b"buffer" => machine::run(words, machine::buffer),
+        b"cat" => machine::run(words, machine::cat),
+        b"detach" => machine::run(words, machine::detach),
+        b"list" => machine::run(words, machine::list),
+        b"metadata" => machine::run(words, machine::metadata),
+        b"processes" => machine::run(words, machine::processes),
+        b"real-path" => machine::run(words, machine::real_path),
         _ => usage(name),
     }
 }

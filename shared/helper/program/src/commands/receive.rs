@@ -43,7 +43,9 @@ fn receive(path: &CStr, bytes: u64) -> Result<(), (&'static str, Errno)> {
     let mut left = bytes;
     let mut buffer = [0_u8; 4096];
     while left > 0 {
-        let wanted = usize::try_from(left).unwrap_or(buffer.len()).min(buffer.len());
+        let wanted = usize::try_from(left)
+            .unwrap_or(buffer.len())
+            .min(buffer.len());
         let room = buffer.get_mut(..wanted).unwrap_or_default();
         let read = rustix::io::retry_on_intr(|| rustix::io::read(stdin, &mut *room))
             .map_err(|error| ("read", error))?;

@@ -66,7 +66,7 @@ fn next(room: &mut [u8]) -> Result<Option<&[u8]>> {
 }
 
 /// Reads as much as `bytes` holds and not one byte more; false where stdin has ended before.
-fn fill(mut bytes: &mut [u8]) -> Result<bool> {
+pub fn fill(mut bytes: &mut [u8]) -> Result<bool> {
     // SAFETY: descriptor 0 is never closed by this program.
     let stdin = unsafe { rustix::stdio::stdin() };
     while !bytes.is_empty() {
@@ -79,14 +79,14 @@ fn fill(mut bytes: &mut [u8]) -> Result<bool> {
     Ok(true)
 }
 
-/// Does a request in a process of its own and returns how that ended.
-fn answer(mut rest: &[u8]) -> Result<u64> {
+/// Runs the commands in `rest`, where each argument is followed by a NUL, and ends this process.
+pub fn run_and_exit(mut rest: &[u8]) -> ! {
     // One more than there are words: NULL has to follow the last.
     let mut words = [core::ptr::null::<c_char>(); WORDS + 1];
     let mut count = 0;
     while let Ok(word) = CStr::from_bytes_until_nul(rest) {
         if count == WORDS {
-            return Err(Errno::TOOBIG);
+            crate::system::exit(crate::USAGE);
         }
         if let Some(slot) = words.get_mut(count) {
             *slot = word.as_ptr();
@@ -94,11 +94,16 @@ fn answer(mut rest: &[u8]) -> Result<u64> {
         count += 1;
         rest = rest.get(word.count_bytes() + 1..).unwrap_or_default();
     }
+    let words = words.get(..count).unwrap_or_default();
+    // SAFETY: this process never leaves this function, so all of it stays until it ends.
+    let arguments = unsafe { Arguments::from_words(words) };
+    crate::system::exit(crate::run(arguments))
+}
+
+/// Runs a request in a process of its own and returns its exit code.
+fn answer(request: &[u8]) -> Result<u64> {
     let Some(child) = crate::system::split()? else {
-        let words = words.get(..count).unwrap_or_default();
-        // SAFETY: this process never leaves this function, so all of it stays until it ends.
-        let arguments = unsafe { Arguments::from_words(words) };
-        crate::system::exit(crate::run(arguments))
+        run_and_exit(request)
     };
     let ended =
         rustix::io::retry_on_intr(|| rustix::process::waitpid(Some(child), WaitOptions::empty()))?;

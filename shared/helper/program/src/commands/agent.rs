@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `agent`: runs many helper commands at once over one pair of standard streams, so that one ssh
+//! session and one `sudo` are enough for a node. When the input ends, all of them are killed.
+
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::fd::{AsFd as _, OwnedFd};
+use rustix::io::{Errno, Result, retry_on_intr};
+use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
+use rustix::process::{Pid, Signal, WaitOptions};
+
+use super::serve::{fill, run_and_exit};
+use crate::frames::{self, CHANNELS, INPUT_WINDOW, MAX_PAYLOAD, OUTPUT_WINDOW};
+use crate::{files, system};
+
+/// A process that has closed its output is polled, because on a failing disk it may never exit.
+const REAP_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 1_000_000,
+};
+
+/// Input that the processes have not read yet. Only the pages in use take memory.
+static mut INPUT: [[u8; INPUT_WINDOW]; CHANNELS] = [[0; INPUT_WINDOW]; CHANNELS];
+
+struct Process {
+    pid: Pid,
+    /// Its standard input and output (one socket), and its standard error.
+    sockets: [Option<OwnedFd>; 2],
+    pending_input: usize,
+    output_window: usize,
+}
+
+struct Agent {
+    processes: [Option<Process>; CHANNELS],
+    input: &'static mut [[u8; INPUT_WINDOW]; CHANNELS],
+    buffer: [u8; MAX_PAYLOAD],
+}
+
+pub fn run() -> i32 {
+    let input = &raw mut INPUT;
+    let mut agent = Agent {
+        processes: [const { None }; CHANNELS],
+        // SAFETY: the program has one thread, and this is the only reference.
+        input: unsafe { &mut *input },
+        buffer: [0; MAX_PAYLOAD],
+    };
+    let mut result = files::print(frames::GREETING.as_bytes());
+    while result.is_ok() {
+        result = agent.step();
+    }
+    for process in agent.processes.iter().flatten() {
+        let _ = rustix::process::kill_process(process.pid, Signal::KILL);
+    }
+    match result {
+        Err(Errno::PIPE) => crate::DONE,
+        _ => crate::FAILED,
+    }
+}
+
+impl Agent {
+    fn step(&mut self) -> Result<()> {
+        let (has_frame, readable) = self.wait()?;
+        for (channel, readable) in (0..).zip(readable) {
+            self.forward(channel, readable)?;
+        }
+        if has_frame { self.receive() } else { Ok(()) }
+    }
+
+    /// Returns whether a frame is waiting, and which sockets can be read.
+    fn wait(&self) -> Result<(bool, [[bool; 2]; CHANNELS])> {
+        // SAFETY: descriptor 0 is never closed by this program.
+        let stdin = unsafe { rustix::stdio::stdin() };
+        let mut watched: [_; 2 * CHANNELS + 1] =
+            core::array::from_fn(|_| PollFd::from_borrowed_fd(stdin, PollFlags::IN));
+        let mut owners = [(0, 0); 2 * CHANNELS + 1];
+        let (mut count, mut timeout) = (1, None);
+        for (channel, process) in self.processes.iter().enumerate() {
+            let Some(process) = process else { continue };
+            if matches!(process.sockets, [None, None]) {
+                timeout = Some(&REAP_INTERVAL);
+            }
+            for (index, socket) in process.sockets.iter().enumerate() {
+                let mut events = PollFlags::empty();
+                events.set(PollFlags::IN, process.output_window > 0);
+                events.set(PollFlags::OUT, index == 0 && process.pending_input > 0);
+                if let Some(socket) = socket.as_ref().filter(|_| !events.is_empty()) {
+                    watched[count] = PollFd::from_borrowed_fd(socket.as_fd(), events);
+                    owners[count] = (channel, index);
+                    count += 1;
+                }
+            }
+        }
+        retry_on_intr(|| rustix::event::poll(&mut watched[..count], timeout))?;
+        let mut readable = [[false; 2]; CHANNELS];
+        for (socket, (channel, index)) in watched.iter().zip(owners).take(count).skip(1) {
+            readable[channel][index] = !(socket.revents() - PollFlags::OUT).is_empty();
+        }
+        Ok((!watched[0].revents().is_empty(), readable))
+    }
+
+    /// Moves the bytes of one channel that can be moved without waiting.
+    fn forward(&mut self, channel: u8, readable: [bool; 2]) -> Result<()> {
+        let slot = &mut self.processes[usize::from(channel)];
+        let Some(process) = slot else { return Ok(()) };
+        let send = |kind, number| files::print(&frames::header(kind, channel, number));
+        let input = &mut self.input[usize::from(channel)][..process.pending_input];
+        if let Some(socket) = process.sockets[0].as_ref().filter(|_| !input.is_empty()) {
+            match rustix::net::send(socket, input, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+                Err(Errno::AGAIN | Errno::INTR) => {}
+                sent => {
+                    // Input for a process that no longer reads it is discarded.
+                    let sent = sent.unwrap_or(input.len());
+                    input.copy_within(sent.., 0);
+                    process.pending_input -= sent;
+                    send(frames::ACK, sent)?;
+                }
+            }
+        }
+        for (index, kind) in [frames::DATA, frames::STDERR].into_iter().enumerate() {
+            let buffer = &mut self.buffer[..process.output_window.min(MAX_PAYLOAD)];
+            let can_read = readable[index] && !buffer.is_empty();
+            let Some(socket) = process.sockets[index].as_ref().filter(|_| can_read) else {
+                continue;
+            };
+            match retry_on_intr(|| rustix::io::read(socket, &mut *buffer)) {
+                Ok(0) | Err(_) => process.sockets[index] = None,
+                Ok(read) => {
+                    process.output_window -= read;
+                    send(kind, read)?;
+                    files::print(&buffer[..read])?;
+                }
+            }
+        }
+        if matches!(process.sockets, [None, None])
+            && let Some((_, status)) =
+                rustix::process::waitpid(Some(process.pid), WaitOptions::NOHANG)?
+        {
+            *slot = None;
+            let code = status.exit_status().map(|code| code as usize);
+            send(frames::EXIT, code.unwrap_or(frames::KILLED))?;
+        }
+        Ok(())
+    }
+
+    /// Handles one frame. A frame that is cut short has no effect.
+    fn receive(&mut self) -> Result<()> {
+        let read = |bytes: &mut [u8]| fill(bytes)?.then_some(()).ok_or(Errno::PIPE);
+        let mut header = [0; 6];
+        read(&mut header)?;
+        let (kind, channel, number) = frames::parse(header);
+        if matches!(kind, frames::START | frames::DATA) {
+            read(self.buffer.get_mut(..number).ok_or(Errno::TOOBIG)?)?;
+        }
+        let index = usize::from(channel);
+        match (kind, self.processes.get_mut(index).ok_or(Errno::INVAL)?) {
+            (frames::START, None) => match self.start(number) {
+                Ok(process) => self.processes[index] = Some(process),
+                Err(_) => files::print(&frames::header(frames::EXIT, channel, frames::KILLED))?,
+            },
+            (frames::DATA, Some(process)) => {
+                let free = self.input[index][process.pending_input..].get_mut(..number);
+                free.ok_or(Errno::TOOBIG)?
+                    .copy_from_slice(&self.buffer[..number]);
+                process.pending_input += number;
+            }
+            (frames::ACK, Some(process)) => process.output_window += number,
+            (frames::KILL, Some(process)) => {
+                let _ = rustix::process::kill_process(process.pid, Signal::KILL);
+                process.sockets = [None, None];
+            }
+            // The frame was sent before the workstation saw the process exit.
+            (frames::DATA | frames::ACK | frames::KILL, None) => {}
+            _ => return Err(Errno::INVAL),
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, length: usize) -> Result<Process> {
+        let (family, flags) = (AddressFamily::UNIX, SocketFlags::CLOEXEC);
+        let pair = || rustix::net::socketpair(family, SocketType::STREAM, flags, None);
+        let ((stdio, child_stdio), (stderr, child_stderr)) = (pair()?, pair()?);
+        let Some(pid) = system::split()? else {
+            self.processes = [const { None }; CHANNELS];
+            // The agent dies of SIGPIPE if the connection drops while it is writing.
+            let ready = rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
+                .and_then(|()| rustix::stdio::dup2_stdin(&child_stdio))
+                .and_then(|()| rustix::stdio::dup2_stdout(&child_stdio))
+                .and_then(|()| rustix::stdio::dup2_stderr(&child_stderr));
+            drop((stdio, child_stdio, stderr, child_stderr));
+            if ready.is_err() {
+                system::exit(crate::FAILED);
+            }
+            run_and_exit(&self.buffer[..length])
+        };
+        Ok(Process {
+            pid,
+            sockets: [Some(stdio), Some(stderr)],
+            pending_input: 0,
+            output_window: OUTPUT_WINDOW,
+        })
+    }
+}

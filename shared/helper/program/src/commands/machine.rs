@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The commands through which the workstation uses a node over ssh. They print raw bytes on
+//! stdout, and a failure as a JSON line on stderr.
+
+use core::ffi::CStr;
+use core::mem::MaybeUninit;
+
+use rustix::fs::{MemfdFlags, Mode, OFlags, RawDir, SeekFrom};
+use rustix::io::{Errno, Result};
+
+use crate::arguments::Words;
+use crate::files::{self, PATH_MAX, print};
+use crate::line::Line;
+use crate::system;
+
+/// Runs `command` with its first argument, and reports a failure.
+pub fn run(words: Words, command: fn(&CStr, Words) -> Result<()>) -> i32 {
+    let name = words.get(0).unwrap_or(c"");
+    let Some(first) = words.get(1) else {
+        return super::usage(name.to_bytes());
+    };
+    let Err(error) = command(first, words) else {
+        return crate::DONE;
+    };
+    let name = name.to_str().unwrap_or_default();
+    Line::new(name).failure(name, error).print_aside();
+    crate::FAILED
+}
+
+fn number(words: Words, index: usize) -> Result<u64> {
+    let text = words.get(index).ok_or(Errno::INVAL)?;
+    files::number(text, 10).ok_or(Errno::INVAL)
+}
+
+/// `cat FILE OFFSET LIMIT`: prints at most LIMIT bytes, starting at OFFSET.
+pub fn cat(path: &CStr, words: Words) -> Result<()> {
+    let (mut offset, mut left) = (number(words, 2)?, number(words, 3)?);
+    let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
+    let mut buffer = [0; 65536];
+    loop {
+        let read = files::read_at(&file, &mut buffer[..left.min(65536) as usize], offset)?;
+        if read == 0 {
+            return Ok(());
+        }
+        print(&buffer[..read])?;
+        offset += read as u64;
+        left -= read as u64;
+    }
+}
+
+/// `list DIRECTORY`: prints the names in it, each followed by a NUL.
+pub fn list(path: &CStr, _: Words) -> Result<()> {
+    print_names(path, |name| name != c"." && name != c"..")
+}
+
+/// `processes PROGRAM…`: prints the ids of the processes that were started under one of these
+/// file names, each followed by a NUL.
+pub fn processes(_: &CStr, words: Words) -> Result<()> {
+    let proc = files::open_folder(rustix::fs::CWD, c"/proc")?;
+    print_names(c"/proc", |id| {
+        let mut buffer = [0; PATH_MAX];
+        if files::number(id, 10).is_none()
+            || super::holders::command_line(&proc, id.to_bytes(), &mut buffer).is_err()
+        {
+            return false;
+        }
+        let path = buffer.split(|byte| *byte == 0).next().unwrap_or_default();
+        let program = path.rsplit(|byte| *byte == b'/').next();
+        (1..words.len()).any(|index| words.get(index).map(CStr::to_bytes) == program)
+    })
+}
+
+fn print_names(path: &CStr, is_wanted: impl Fn(&CStr) -> bool) -> Result<()> {
+    let directory = rustix::fs::open(path, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty())?;
+    let mut buffer = [MaybeUninit::uninit(); 8192];
+    let mut entries = RawDir::new(directory, &mut buffer);
+    while let Some(entry) = entries.next() {
+        let entry = entry?;
+        if is_wanted(entry.file_name()) {
+            print(entry.file_name().to_bytes_with_nul())?;
+        }
+    }
+    Ok(())
+}
+
+/// `metadata PATH`: prints mode, size and times as JSON. Unlike `stat`, it follows symbolic links.
+pub fn metadata(path: &CStr, _: Words) -> Result<()> {
+    let stat = rustix::fs::stat(path)?;
+    Line::new("metadata")
+        .number("mode", stat.st_mode.into())
+        .signed("size_bytes", stat.st_size)
+        .signed("modified_seconds", stat.st_mtime)
+        .number("modified_nanoseconds", stat.st_mtime_nsec)
+        .signed("changed_seconds", stat.st_ctime)
+        .print();
+    Ok(())
+}
+
+/// `real-path PATH`: prints the path with its symbolic links resolved.
+pub fn real_path(path: &CStr, _: Words) -> Result<()> {
+    rustix::stdio::dup2_stdin(rustix::fs::open(path, OFlags::PATH, Mode::empty())?)?;
+    let mut buffer = [0; PATH_MAX];
+    let length = rustix::fs::readlinkat_raw(rustix::fs::CWD, c"/proc/self/fd/0", &mut buffer)?;
+    print(&buffer[..length])
+}
+
+/// `buffer BYTES`: reads that many bytes into memory and makes them the standard input of the
+/// commands that follow, so that a dropped connection cannot make one of them write half a file.
+pub fn buffer(_: &CStr, words: Words) -> Result<()> {
+    let file = rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC)?;
+    let mut left = number(words, 1)?;
+    let mut buffer = [0; 65536];
+    while left > 0 {
+        let part = &mut buffer[..left.min(65536) as usize];
+        super::serve::fill(part)?.then_some(()).ok_or(Errno::IO)?;
+        files::write_all(&file, part)?;
+        left -= part.len() as u64;
+    }
+    rustix::fs::seek(&file, SeekFrom::Start(0))?;
+    rustix::stdio::dup2_stdin(file)
+}
+
+/// `detach NAME COMMAND…`: runs a command under the process name NAME, in a session of its own that
+/// outlives the connection. It must be the last command.
+pub fn detach(_: &CStr, words: Words) -> Result<()> {
+    let arguments = words.pointers(1).ok_or(Errno::INVAL)?;
+    if system::split()?.is_some() {
+        return Ok(());
+    }
+    rustix::process::setsid()?;
+    let environment = [core::ptr::null()];
+    // SAFETY: both arrays end with NULL.
+    Err(unsafe { system::become_program(c"/proc/self/exe", arguments, environment.as_ptr()) })
+}
