@@ -9,6 +9,18 @@ use super::services::write_program;
 use crate::error::{LabError, Result};
 use crate::run::Run;
 
+/// The accounts that exist on the nodes only, with their password hashes. All use the lab's key.
+/// `ubuntu` has passwordless sudo, `operator` needs the password `it's the $lab password`, and
+/// `guest` has no sudo rights but is the only one who may forward connections, as on a jump host.
+const USERS: [(&str, &str); 3] = [
+    ("ubuntu", "*"),
+    (
+        "operator",
+        "$5$lab$HcBlUa0n41gXd5iAzcQBp.bj2FLUklUAiknCu8cz6u1",
+    ),
+    ("guest", "*"),
+];
+
 /// The lab's ssh keys: one for the user, one for all nodes.
 #[derive(Debug)]
 pub(crate) struct SshKeys {
@@ -87,7 +99,8 @@ impl SshKeys {
     }
 
     /// Writes the node's sshd service.
-    pub(super) fn install(&self, node: &Node) -> Result<()> {
+    pub(crate) fn install(&self, node: &Node) -> Result<()> {
+        add_users(node)?;
         let ssh = node.host_path("/etc/ssh");
         super::engine::folder(&ssh)?;
         let host_key = ssh.join("host_key");
@@ -100,7 +113,8 @@ impl SshKeys {
             "Port 22\nHostKey /etc/ssh/host_key\nAuthorizedKeysFile /etc/ssh/authorized_keys\n\
              PidFile none\nUsePAM no\nStrictModes no\nPasswordAuthentication no\n\
              PermitRootLogin prohibit-password\nMaxStartups 100\nMaxSessions 100\n\
-             PrintMotd no\nSetEnv PATH={}\n",
+             PrintMotd no\nSetEnv PATH={}\nDisableForwarding yes\nBanner /etc/ssh/banner\n\
+             Match User guest\n    DisableForwarding no\n",
             crate::run::search_path()
         );
         let path = ssh.join("sshd_config");
@@ -114,4 +128,36 @@ impl SshKeys {
             ),
         )
     }
+}
+
+fn add_users(node: &Node) -> Result<()> {
+    super::engine::folder(&node.host_path("/etc/pam.d"))?;
+    let write = |file: &str, text: &str| {
+        let path = node.host_path(file);
+        fs::write(&path, text).map_err(LabError::file("write", &path))
+    };
+    for ((user, hash), id) in USERS.into_iter().zip(61_000..) {
+        let home = format!("/var/lib/home/{user}");
+        super::engine::folder(&node.host_path(&home))?;
+        for (file, fields) in [
+            ("/etc/passwd", format!("x:{id}:65534::{home}:/bin/bash")),
+            ("/etc/shadow", format!("{hash}:19000:0:99999:7:::")),
+        ] {
+            // The first entry wins over an account of the same name that was copied from the host.
+            let rest = fs::read_to_string(node.host_path(file)).unwrap_or_default();
+            write(file, &format!("{user}:{fields}\n{rest}"))?;
+        }
+    }
+    let path = crate::run::search_path();
+    write(
+        "/etc/sudoers",
+        &format!(
+            "Defaults env_reset, use_pty, !fqdn, secure_path=\"{path}\"\n\
+         root, ubuntu ALL=(ALL) NOPASSWD: ALL\noperator ALL=(ALL) ALL\n"
+        ),
+    )?;
+    write(
+        "/etc/pam.d/sudo",
+        "auth required pam_unix.so nodelay\naccount required pam_permit.so\nsession required pam_permit.so\n",
+    )
 }
