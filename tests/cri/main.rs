@@ -8,7 +8,7 @@ mod messages;
 
 use std::path::Path;
 
-use cluster::cri::runs;
+use cluster::machine::LocalMachine;
 use containerd::Containerd;
 
 const ETCD: [(&str, &str); 2] = [
@@ -32,4 +32,13 @@ async fn a_container_is_seen_while_it_runs_and_no_longer() {
 #[tokio::test]
 async fn where_no_runtime_listens_nothing_is_known() {
     assert_eq!(runs(Path::new("/nowhere.sock"), &ETCD).await, None);
+}
+
+async fn runs(socket: &Path, labels: &[(&str, &str)]) -> Option<bool> {
+    cluster::cri::runs(
+        &LocalMachine::new(Default::default()),
+        socket.to_str()?,
+        labels,
+    )
+    .await
 }

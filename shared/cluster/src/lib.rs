@@ -4,9 +4,9 @@
 
 pub mod access;
 pub mod completion;
-#[cfg(target_os = "linux")]
 pub mod cri;
 pub mod etcd;
 pub mod kubernetes;
+pub mod machine;
 pub mod observe;
 pub mod postmortem;

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The helper program that works on an etcd node's files (`program/`), embedded, and the reader
-//! of the lines that it prints. No I/O here: whoever runs the program brings the text.
+//! of the lines that it prints. Running it is left to the caller.
 
 mod embedded;
+#[path = "../program/src/frames.rs"]
+pub mod frames;
 mod lines;
 mod requests;
+mod source;
 
 pub use embedded::{Architecture, binary};
-pub use lines::{Kind, NotALine, Outcome, Stat, parse, read_content};
-pub use requests::{answer, request};
+pub use lines::{Kind, NotALine, Outcome, Stat, linux_error, parse, read_content};
+pub use requests::{answer, arguments, request};
+pub use source::HelperSource;

@@ -334,3 +334,20 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
     }
     None
 }
+
+/// The error for a node's error number, which means something else on macOS and Windows.
+pub fn linux_error(errno: i32) -> std::io::Error {
+    use std::io::{Error, ErrorKind};
+    Error::from(match errno {
+        _ if cfg!(target_os = "linux") => return Error::from_raw_os_error(errno),
+        1 | 13 => ErrorKind::PermissionDenied,
+        2 => ErrorKind::NotFound,
+        17 => ErrorKind::AlreadyExists,
+        28 => ErrorKind::StorageFull,
+        30 => ErrorKind::ReadOnlyFilesystem,
+        101 => ErrorKind::NetworkUnreachable,
+        111 => ErrorKind::ConnectionRefused,
+        113 => ErrorKind::HostUnreachable,
+        _ => return Error::other(format!("Linux error {errno}")),
+    })
+}

@@ -12,17 +12,29 @@ const END: &[u8] = b"{\"did\":\"end\",\"code\":";
 /// The request to run these words, with `content` behind it for a `receive` among them; `None`
 /// where they cannot be sent: too many, or a NUL in one.
 pub fn request(words: &[&str], content: &[u8]) -> Option<Vec<u8>> {
+    let words = arguments(words)?;
+    Some(
+        [
+            format!("run {:08}\n", words.len()).as_bytes(),
+            &words,
+            content,
+        ]
+        .concat(),
+    )
+}
+
+/// Encodes arguments for `serve` and `agent`; `None` if there are too many or one contains a NUL.
+pub fn arguments(words: &[&str]) -> Option<Vec<u8>> {
     let length: usize = words.iter().map(|word| word.len() + 1).sum();
     if length > ROOM || words.len() > WORDS || words.iter().any(|word| word.contains('\0')) {
         return None;
     }
-    let mut bytes = format!("run {length:08}\n").into_bytes();
-    for word in words {
-        bytes.extend_from_slice(word.as_bytes());
-        bytes.push(0);
-    }
-    bytes.extend_from_slice(content);
-    Some(bytes)
+    Some(
+        words
+            .iter()
+            .flat_map(|word| word.bytes().chain([0]))
+            .collect(),
+    )
 }
 
 /// The whole answer and the exit code, once `said` holds them.

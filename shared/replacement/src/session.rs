@@ -11,6 +11,7 @@ use base::shell::quote;
 use cli::output::Printer;
 use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
+use cluster::access::args::SshArg;
 use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
 use jiff::Timestamp;
 
@@ -19,9 +20,7 @@ use super::cluster::Cluster;
 use super::journal::{
     Event, Journal, Outcome, RESCUE_AFTER, RESCUE_BEFORE, Run, definition_in, is_at_work, load_all,
 };
-use super::node::{
-    self, HelperSource, LOCK_FILE, MemberManager, Opening, RECORD_FILE, RunRecord, Saved,
-};
+use super::node::{self, LOCK_FILE, MemberManager, Opening, RECORD_FILE, RunRecord, Saved};
 use super::node_view::LockHolder;
 use super::options::Options;
 use super::refusals::Refusal;
@@ -72,13 +71,18 @@ impl Session {
     /// No way into etcd, no such member, or its node could not be looked at.
     pub async fn open(
         mut options: Options,
-        settings: Settings,
+        mut settings: Settings,
         name: &str,
         adopt: bool,
     ) -> Result<Opened, ShownError> {
         let asked = (options.clone(), settings.clone());
-        let cluster = Cluster::new(settings);
         let runs = load_all(&options.runs()?)?;
+        settings.helper.file.clone_from(&options.helper_binary);
+        let same_name = runs.iter().filter(|run| run.is_called(name));
+        settings
+            .ssh
+            .extend(same_name.filter_map(|run| pinned_destination(run, &options)));
+        let cluster = Cluster::new(settings);
         let begun = runs.iter().find(|run| adopt && run.is_called(name));
         let (observation, named, mut found) = look_for(&cluster, name, begun).await?;
         let cluster_id = which_cluster::answering(&observation);
@@ -108,9 +112,7 @@ impl Session {
         let mut run = unfinished
             .as_ref()
             .map_or_else(|| new_run(name, now), |run| run.run.clone());
-        let helper = HelperSource {
-            file: options.helper_binary.clone(),
-        };
+
         // Who only looks while another process works on the run must not take over, and end, its helpers.
         let helpers_of = if unfinished.is_some() && is_at_work(&options.runs()?, &run)? {
             new_run(name, now)
@@ -123,7 +125,7 @@ impl Session {
             target: &found.target,
             named: &named,
             process: found.process.as_ref(),
-            helper: &helper,
+
             aside_dir: options.aside_dir.as_deref(),
             run: &helpers_of,
         };
@@ -139,6 +141,16 @@ impl Session {
                 return Ok(Opened::Refused(refusal));
             }
         };
+        // Once the member is removed, the member list no longer leads to its node.
+        let discovered = opening
+            .discovered_node()
+            .filter(|node| node.is_from_member_list);
+        if let Some(Ok(machine)) = discovered.map(|node| node.machine) {
+            let destination = machine.name().trim_start_matches("ssh://");
+            options
+                .access_flags
+                .push(format!("--ssh {}", quote(destination)));
+        }
         node.work_for(&run);
         let earlier = unfinished.as_ref().map(|run| Earlier {
             run: run.run.clone(),
@@ -324,7 +336,7 @@ async fn look_for(
     let names = begun.map_or([name; 2], |run| [&run.member, &run.named]);
     let find = |observation: &Observation| {
         let [first, second] = names.map(|name| {
-            let found = target::find(observation, name, is_named_engine(cluster, name));
+            let found = target::find(observation, name, is_known_node(cluster, name));
             found.map(|found| (name.to_owned(), found))
         });
         first.or_else(|error| second.map_err(|_| error))
@@ -393,9 +405,25 @@ fn rescue(run: &Run, is_listed: bool) -> Option<String> {
     ))
 }
 
-fn is_named_engine(cluster: &Cluster, name: &str) -> bool {
+/// The `--ssh` destination that a run added to the flags that the user has now given again.
+fn pinned_destination(run: &Run, options: &Options) -> Option<SshArg> {
+    let (last, given) = run.access_flags.split_last()?;
+    let destination = last.strip_prefix("--ssh ")?.trim_matches('\'');
+    destination
+        .parse()
+        .ok()
+        .filter(|_| given == options.access_flags)
+}
+
+fn is_known_node(cluster: &Cluster, name: &str) -> bool {
     let mut engines = cluster.settings().docker_hosts.iter();
     engines.any(|engine| engine.node.as_deref() == Some(name))
+        || cluster
+            .settings()
+            .nodes
+            .all()
+            .iter()
+            .any(|node| node.is_called(name))
 }
 
 /// Whether the journal of a run has grown since the run was `read`: a person may have thought about

@@ -3,10 +3,9 @@
 //! Who is meant: a Kubernetes node, a member's name, its id, or its address.
 
 use base::error::ShownError;
-use cluster::access::local_config;
 use cluster::etcd::Endpoint;
 use diagnosis::model::{
-    EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation, Via,
+    EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
 };
 
 use super::state::Target;
@@ -115,13 +114,6 @@ fn told_apart(member: &MemberObservation) -> String {
 /// Whether a node is meant that shows neither a member nor a process: where both are gone for the moment, its
 /// files tell who it was. Name and URLs are empty until then.
 fn is_of_node(observation: &Observation, name: &str) -> bool {
-    let is_here = |config: EtcdConfig| {
-        let urls = urls(&config, "initial-advertise-peer-urls");
-        config.get("name") == Some(name) || urls.iter().any(|url| is_address(url, name))
-    };
-    if observation.access.via == Via::Local && local_config().is_some_and(is_here) {
-        return true;
-    }
     let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
     let is_meant = |address: &String| address == name;
     nodes.any(|node| node.name == name || node.addresses.iter().any(is_meant))

@@ -14,6 +14,8 @@ pub struct Circumstances {
     pub endpoints: Origin,
     /// Where Docker engines came from.
     pub docker: Origin,
+    /// Where ssh destinations came from.
+    pub ssh: Origin,
     /// Whether a kubectl flag was given.
     pub kube_flags: bool,
     /// Whether there is a kubeconfig with a current context, or a pod's account.
@@ -22,16 +24,18 @@ pub struct Circumstances {
     pub local_files: bool,
 }
 
-/// The first way that applies: endpoints, Docker, this machine, the Kubernetes API.
+/// The first way that applies: ssh, endpoints, Docker, this machine, the Kubernetes API.
 /// An explicit flag of any kind comes before the environment and the files of another.
 pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
     if let Some(via) = given.forced {
         return Ok(via);
     }
     let order = [
+        (given.ssh == Origin::Flag, Via::Ssh),
         (given.endpoints == Origin::Flag, Via::Endpoints),
         (given.docker == Origin::Flag, Via::Docker),
         (given.endpoints == Origin::Environment, Via::Endpoints),
+        (given.ssh == Origin::ContextFile, Via::Ssh),
         (given.endpoints == Origin::ContextFile, Via::Endpoints),
         (given.docker == Origin::ContextFile, Via::Docker),
         (given.kube_flags, Via::Api),
@@ -47,8 +51,8 @@ pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
             .caused_by("no flag, no ETCDCTL_ENDPOINTS, no kubeconfig with a current context, no \
                         etcd files on this machine")
             .hinted(
-                "give `--kubeconfig FILE`, `--endpoints URL,…` with `--cacert --cert --key`, or \
-                 `--docker-host ssh://root@HOST`",
+                "use `--kubeconfig FILE`, `--ssh USER@HOST`, `--endpoints URL,…` with `--cacert --cert --key`, \
+                     `--docker-host URL`, or `--via local` on a node",
             )
         })
 }
@@ -72,6 +76,7 @@ mod tests {
         for (endpoints, docker, kube_flags, local_files, want) in cases {
             let given = Circumstances {
                 forced: None,
+                ssh: Unset,
                 endpoints,
                 docker,
                 kube_flags,

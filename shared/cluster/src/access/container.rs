@@ -9,6 +9,9 @@ use serde_json::Value;
 /// RKE1 labels it; kubespray calls it `etcd1`; compose files name it as they like but run a
 /// program called `etcd`; the kubelet's containers carry the pod's container name.
 pub fn may_be_etcd(listed: &Value) -> bool {
+    if is_proxy(listed["Command"].as_str().unwrap_or_default()) {
+        return false;
+    }
     let label = |name: &str| listed["Labels"][name].as_str();
     if let Some(name) = label("io.kubernetes.container.name") {
         return name == "etcd";
@@ -38,6 +41,14 @@ pub fn may_be_etcd(listed: &Value) -> bool {
             .is_some_and(|rest| rest.chars().all(|c| c.is_ascii_digit()))
     };
     named.any(etcd_name) || (image.contains("etcd") && command.contains("etcd --"))
+}
+
+/// Whether a command line runs one of etcd's two subcommands, neither of which is a member.
+pub fn is_proxy(command: &str) -> bool {
+    let words: Vec<&str> = command.split_whitespace().collect();
+    words
+        .windows(2)
+        .any(|pair| matches!(pair, ["grpc-proxy" | "gateway", "start"]))
 }
 
 /// etcd's configuration as a container's inspect gives it.
@@ -211,6 +222,10 @@ mod tests {
     #[test]
     fn etcd_containers_are_told_from_helpers() {
         let cases = [
+            (
+                json!({"Names": ["/etcd2"], "Command": "sh -c 'exec etcd grpc-proxy start --a'"}),
+                false,
+            ),
             (
                 json!({"Names": ["/etcd"], "Command": "/usr/local/bin/etcd --name=a",
                     "Labels": {"io.rancher.rke.container.name": "etcd"}}),

@@ -6,7 +6,7 @@ use base::error::ShownError;
 use etcetera::BaseStrategy as _;
 use serde::Deserialize;
 
-use super::args::DockerHostArg;
+use super::args::{DockerHostArg, SshArg};
 
 /// Settings kept for one kubeconfig context: `$XDG_CONFIG_HOME/kubectl-etcd/contexts/NAME.yaml`.
 ///
@@ -15,7 +15,12 @@ use super::args::DockerHostArg;
 /// cacert: /home/me/prod/ca.pem
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields, default, from = "Raw")]
+#[serde(
+    rename_all = "kebab-case",
+    deny_unknown_fields,
+    default,
+    try_from = "Raw"
+)]
 pub struct ContextFile {
     /// etcd endpoints.
     pub endpoints: Vec<String>,
@@ -27,6 +32,8 @@ pub struct ContextFile {
     pub key: Option<PathBuf>,
     /// Docker engines; one or a list.
     pub docker_hosts: Vec<DockerHostArg>,
+    /// ssh destinations; one or a list.
+    pub ssh: Vec<SshArg>,
 }
 
 #[derive(Deserialize, Default)]
@@ -37,6 +44,7 @@ struct Raw {
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
     docker_host: OneOrMany,
+    ssh: OneOrMany,
 }
 
 #[derive(Deserialize)]
@@ -61,8 +69,15 @@ impl OneOrMany {
     }
 }
 
-impl From<Raw> for ContextFile {
-    fn from(raw: Raw) -> Self {
+impl TryFrom<Raw> for ContextFile {
+    type Error = String;
+
+    fn try_from(raw: Raw) -> Result<Self, String> {
+        let ssh = raw
+            .ssh
+            .into_vec()
+            .into_iter()
+            .map(|text| text.parse().map_err(|why| format!("ssh: {why}")));
         // A host that cannot be read is kept as it is: the engine layer names it when it is used.
         let docker_hosts = raw.docker_host.into_vec().into_iter().map(|text| {
             text.parse().unwrap_or(DockerHostArg {
@@ -70,13 +85,14 @@ impl From<Raw> for ContextFile {
                 url: text,
             })
         });
-        Self {
+        Ok(Self {
             endpoints: raw.endpoints.into_vec(),
             cacert: raw.cacert,
             cert: raw.cert,
             key: raw.key,
             docker_hosts: docker_hosts.collect(),
-        }
+            ssh: ssh.collect::<Result<_, _>>()?,
+        })
     }
 }
 
@@ -109,7 +125,7 @@ impl ContextFile {
         Self::parse(&text).map(Some).map_err(|why| {
             ShownError::usage(format!("the settings file {path:?} cannot be understood"))
                 .caused_by(why)
-                .hinted("it knows endpoints, cacert, cert, key and docker-host; see docs/guides/access.md")
+                .hinted("the valid keys are endpoints, cacert, cert, key, ssh and docker-host; see docs/guides/access.md")
         })
     }
 
@@ -152,6 +168,8 @@ mod tests {
         assert_eq!(file.cacert, Some(PathBuf::from("/a/ca.pem")));
         let list = ContextFile::parse("docker-host: [n1=unix:///a, n2=unix:///b]\n").unwrap();
         assert_eq!(list.docker_hosts[1].node.as_deref(), Some("n2"));
+        assert!(ContextFile::parse("ssh: me@{address}\r\n").unwrap().ssh[0].is_pattern());
+        assert!(ContextFile::parse("ssh: me@a:b\n").is_err());
         assert!(ContextFile::parse("dockerhost: x\n").is_err());
     }
 

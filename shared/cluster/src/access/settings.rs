@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::Via;
+use net::{Pem, TlsMaterial};
+use node_helper::HelperSource;
 
-use super::args::{AccessArgs, DockerHostArg};
+use super::args::{AccessArgs, DockerHostArg, SshArg};
 use super::context_file::ContextFile;
 use super::disposable::Disposable;
 use super::environment::Environment;
+use super::nodes::DiscoveredNodes;
 use super::parse_duration;
 
 /// etcdctl's defaults (etcdctl/ctlv3/ctl.go).
@@ -31,7 +34,6 @@ pub enum Origin {
 }
 
 /// Everything that was asked for, merged: flags, then the environment, then the context's file.
-/// Pure data; nothing was opened yet.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// etcd endpoints.
@@ -58,6 +60,14 @@ pub struct Settings {
     pub docker_context: Option<String>,
     /// Where the Docker settings came from.
     pub docker_origin: Origin,
+    /// ssh destinations.
+    pub ssh: Vec<SshArg>,
+    /// Where they came from.
+    pub ssh_origin: Origin,
+    /// The node helper to run on machines.
+    pub helper: HelperSource,
+    /// The machines reached with these settings. It is empty until [`open`](super::open) fills it.
+    pub nodes: DiscoveredNodes,
     /// kubectl's flags as given.
     pub kube: super::args::KubeArgs,
     /// Whether a kubectl flag was given.
@@ -134,6 +144,14 @@ impl Settings {
         if docker_context.is_some() {
             docker_origin = Origin::Flag;
         }
+        let (ssh, ssh_origin) =
+            first_list([(&args.ssh, Origin::Flag), (&file.ssh, Origin::ContextFile)]);
+        if ssh_origin == Origin::Flag && args.via().is_some_and(|via| Via::from(via) != Via::Ssh) {
+            return Err(
+                ShownError::usage("`--ssh` conflicts with the access method in `--via`")
+                    .hinted("remove one of the two flags"),
+            );
+        }
         let insecure = etcd.insecure_skip_tls_verify
             || etcd_env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY").is_some_and(is_true);
         Ok(Self {
@@ -155,6 +173,10 @@ impl Settings {
             docker_hosts,
             docker_context,
             docker_origin,
+            ssh,
+            ssh_origin,
+            helper: HelperSource::default(),
+            nodes: DiscoveredNodes::default(),
             kube: args.kube.clone(),
             kube_given: args.kube.any_given(),
             via: args.via().map(Via::from),
@@ -163,6 +185,24 @@ impl Settings {
             disposable: None,
             with_neighbours: false,
         })
+    }
+
+    /// Reads the certificates that the flags, the environment or the context's file name.
+    pub(super) fn tls(&self) -> Result<TlsMaterial, ShownError> {
+        let load = |role, path: &Option<PathBuf>| {
+            path.as_ref().map(|path| Pem::load(role, path)).transpose()
+        };
+        Ok(TlsMaterial {
+            ca: load("CA", &self.cacert)?,
+            cert: load("certificate", &self.cert)?,
+            key: load("key", &self.key)?,
+            insecure: self.insecure,
+        })
+    }
+
+    /// Whether `--ssh` has a pattern, which stands for the nodes of the context.
+    pub(super) fn has_ssh_pattern(&self) -> bool {
+        self.ssh.iter().any(SshArg::is_pattern)
     }
 
     /// Whether engines are named by a pattern, which stands for the nodes of the context.
@@ -176,16 +216,31 @@ impl Settings {
         match via {
             Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
             Via::Docker => self.docker_origin == Origin::ContextFile || self.names_nodes_engines(),
-            Via::Ssh | Via::Local => false,
+            Via::Ssh => {
+                self.ssh_origin == Origin::ContextFile || self.ssh.iter().all(SshArg::is_pattern)
+            }
+            Via::Local => false,
             Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => true,
         }
     }
 }
 
-/// Whether a flag of kubectl's or docker's kind was given: then etcd's environment is of another
+/// The certificates that were found, overridden by those that the user gave.
+pub(super) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
+    let mut tls = given.clone();
+    tls.ca = tls.ca.or(found.ca);
+    // A given certificate is never paired with a key that was found.
+    if tls.cert.is_none() && tls.key.is_none() {
+        (tls.cert, tls.key) = (found.cert, found.key);
+    }
+    tls
+}
+
+/// Whether a flag of kubectl's, ssh's or docker's kind was given: then etcd's environment is of another
 /// cluster.
 fn other_kind_given(args: &AccessArgs) -> bool {
     args.kube.any_given()
+        || !args.ssh.is_empty()
         || !args.docker.docker_host.is_empty()
         || args.docker.docker_context.is_some()
 }
@@ -205,7 +260,7 @@ pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
     // Exported ones are not used where a flag names a way of another kind.
     let counts = !other_kind_given(args) && matches!(forced, None | Some(Via::Endpoints));
     let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && counts;
-    let names_machine = forced == Some(Via::Local);
+    let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
     args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
 }
 
@@ -413,7 +468,9 @@ mod tests {
     fn the_contexts_settings_are_left_out_where_another_cluster_is_named() {
         let nothing = Environment::default();
         let exported = Environment::of([("ETCDCTL_ENDPOINTS", "https://staging:2379")]);
-        let cases: [(&[&str], &Environment, bool); 12] = [
+        let cases: [(&[&str], &Environment, bool); 14] = [
+            (&["--ssh", "staging"], &nothing, false),
+            (&["--ssh", "{address}"], &exported, true),
             (&[], &nothing, true),
             (&[], &exported, false),
             (&["--via", "endpoints"], &exported, false),

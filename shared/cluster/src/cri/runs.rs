@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::io;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
-use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
@@ -16,6 +14,7 @@ use tonic_prost::ProstCodec;
 use super::wire::{
     ContainerFilter, ContainerStateValue, ListContainersRequest, ListContainersResponse, RUNNING,
 };
+use crate::machine::{Machine, Socket};
 
 /// Where runtimes listen: containerd, CRI-O, cri-dockerd (as crictl looks for them), and the containerd of k3s
 /// and RKE2.
@@ -37,16 +36,20 @@ const DEADLINE: Duration = Duration::from_secs(5);
 
 /// Whether a container with these labels runs; `None` where nothing listens there, or none that speaks this
 /// interface (Docker's own containerd has it switched off).
-pub async fn runs(socket: &Path, labels: &[(&str, &str)]) -> Option<bool> {
-    timeout(DEADLINE, ask(socket.to_owned(), labels))
-        .await
-        .ok()?
+pub async fn runs(machine: &dyn Machine, socket: &str, labels: &[(&str, &str)]) -> Option<bool> {
+    timeout(DEADLINE, ask(machine, socket, labels)).await.ok()?
 }
 
-async fn ask(socket: PathBuf, labels: &[(&str, &str)]) -> Option<bool> {
+async fn ask(machine: &dyn Machine, socket: &str, labels: &[(&str, &str)]) -> Option<bool> {
+    let mut stream = Some(TokioIo::new(
+        machine.connect(Socket::Unix(socket)).await.ok()?,
+    ));
     let connector = tower::service_fn(move |_: http::Uri| {
-        let socket = socket.clone();
-        async move { Ok::<_, io::Error>(TokioIo::new(UnixStream::connect(socket).await?)) }
+        std::future::ready(
+            stream
+                .take()
+                .ok_or(io::Error::from(io::ErrorKind::NotConnected)),
+        )
     });
     let target = Endpoint::from_static("http://localhost");
     let channel = target.connect_with_connector(connector).await.ok()?;

@@ -8,6 +8,7 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::api_version::ApiVersion;
+use super::connect::{Connector, TunnelStream};
 use super::http::Http;
 use super::{Endpoint, EngineError};
 
@@ -53,6 +54,19 @@ impl Engine {
             deadline: DEFAULT_DEADLINE,
             version: Arc::new(OnceCell::new()),
         })
+    }
+
+    /// An engine called `name`, to which `open` makes the connections.
+    pub fn through<F>(name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = std::io::Result<Box<dyn TunnelStream>>> + Send + 'static,
+    {
+        let connector = Connector::through(name, Box::new(move || Box::pin(open())), CONNECTING);
+        Self {
+            http: Http::over(connector),
+            deadline: DEFAULT_DEADLINE,
+            version: Arc::default(),
+        }
     }
 
     /// The same engine with another bound for each call.

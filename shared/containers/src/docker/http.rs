@@ -40,12 +40,15 @@ mod bollard_body {
 
 impl Http {
     pub(super) fn new(endpoint: &Endpoint, connecting: Duration) -> Result<Self, EngineError> {
-        let connector = Connector::new(endpoint, connecting)?;
+        Connector::new(endpoint, connecting).map(Self::over)
+    }
+
+    pub(super) fn over(connector: Connector) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(Duration::from_secs(20))
             .build(connector.clone());
-        Ok(Self { connector, client })
+        Self { connector, client }
     }
 
     /// The engine's address.

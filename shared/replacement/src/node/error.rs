@@ -72,6 +72,11 @@ impl Explain for NodeError {
 }
 
 impl NodeError {
+    /// A call to a machine failed. Whether it took effect is unknown.
+    pub(super) fn of_machine(error: std::io::Error) -> Self {
+        Self::Access(Box::new(ShownError::unknown(error.to_string())))
+    }
+
     /// As it is shown.
     pub fn shown(self) -> ShownError {
         self.into()

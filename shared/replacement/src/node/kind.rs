@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use async_trait::async_trait;
 use base::error::ShownError;
-use cluster::access::Settings;
+use cluster::access::{DiscoveredNode, Settings};
+use cluster::etcd::Endpoint;
 use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation};
 use diagnosis::rules::{Commands, member_health};
-use futures_util::future::LocalBoxFuture;
 
-use super::{HelperSource, MemberManager};
+use super::MemberManager;
 use crate::refusals::Refusal;
 use crate::state::Target;
 
@@ -14,15 +15,13 @@ use crate::state::Target;
 ///
 /// A new kind is its own folder with this and a [`MemberManager`], and one line of
 /// [`KINDS`](super::KINDS).
+#[async_trait(?Send)]
 pub trait NodeKind: Sync {
     /// Whether the target is on a node of this kind.
     fn is_for(&self, opening: &Opening<'_>) -> bool;
 
     /// Opens it; nothing is looked at yet. Called only where [`is_for`](Self::is_for) holds.
-    fn open<'a>(
-        &'a self,
-        opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>>;
+    async fn open(&self, opening: &Opening<'_>) -> Result<Box<dyn MemberManager>, ShownError>;
 
     /// Why there is no process to be seen although the kind knows where it should be; asked where
     /// no kind has one.
@@ -43,8 +42,6 @@ pub struct Opening<'a> {
     pub named: &'a str,
     /// Its process, where an engine or the API shows one.
     pub process: Option<&'a ProcessObservation>,
-    /// The helper program.
-    pub helper: &'a HelperSource,
     /// The folder of `--aside-dir`.
     pub aside_dir: Option<&'a str>,
     /// Run id.
@@ -52,6 +49,27 @@ pub struct Opening<'a> {
 }
 
 impl Opening<'_> {
+    /// The target's node among those of `--ssh` or `--via local`. `None` if two machines claim to be it.
+    pub fn discovered_node(&self) -> Option<DiscoveredNode> {
+        let peers = self.target.peer_urls.iter();
+        let mut names: Vec<String> = peers
+            .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
+            .collect();
+        let mut nodes = self.settings.nodes.all();
+        // Midway through a replacement it has neither a member entry nor a process.
+        if names.is_empty() {
+            names.push(self.named.to_owned());
+        }
+        nodes.retain(|node| {
+            names.iter().any(|name| node.is_called(name))
+                || node.machine.is_err() && node.is_called(self.named)
+        });
+        nodes.sort_by_key(|node| node.machine.is_ok());
+        nodes
+            .pop()
+            .filter(|_| nodes.iter().all(|other| other.machine.is_err()))
+    }
+
     /// The target's entry in the member list, where it has one.
     pub fn entry(&self) -> Option<(&ListedMember, &MemberObservation)> {
         let is_targets = |url: &String| self.target.peer_urls.contains(url);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use base::error::ShownError;
+use base::error::{Kind, ShownError};
 use diagnosis::model::RefusalId;
 
 use super::docker::Docker;
@@ -29,6 +29,12 @@ pub async fn open(opening: &Opening<'_>, options: &Options) -> Result<Opened, Sh
         if kind.is_for(opening) {
             return Ok(Opened::Ready(kind.open(opening).await?));
         }
+    }
+    // A login that the user can correct is no reason to talk about removing the member.
+    if let Some(Err(error)) = opening.discovered_node().map(|node| node.machine)
+        && error.kind() == Kind::Usage
+    {
+        return Err(error);
     }
     let missing = KINDS.iter().find_map(|kind| kind.missing(opening));
     let refusal = missing.or_else(|| not_ours::refusal(opening));

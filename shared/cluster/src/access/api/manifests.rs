@@ -5,7 +5,7 @@ use std::time::Duration;
 use diagnosis::model::{ManifestFile, ManifestFolder};
 use node_helper::{Kind, Outcome};
 
-use crate::access::source::local::manifest_folder::parse;
+use crate::access::source::machine::manifest_folder::parse;
 use crate::kubernetes::helper_pod::HelperPod;
 
 /// The kubelet's `staticPodPath` as kubeadm sets it.

@@ -4,7 +4,7 @@ use base::shell::quote;
 use clap::ValueEnum;
 use diagnosis::model::Via;
 
-use super::{DockerArgs, EtcdArgs, KubeArgs};
+use super::{DockerArgs, EtcdArgs, KubeArgs, SshArg};
 
 /// How to reach etcd. Flatten it into a command's arguments.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -18,13 +18,20 @@ pub struct AccessArgs {
     /// Docker's flags.
     #[command(flatten)]
     pub docker: DockerArgs,
-    /// Force one way to reach etcd instead of the first that applies
-    #[arg(long, value_enum, value_name = "WAY", help_heading = "Access")]
+    /// Reach the nodes over ssh, as root or with sudo (can be repeated)
+    ///
+    /// DESTINATION is [USER@]HOST[:PORT]. One node is enough to find the others. With a kubeconfig,
+    /// {address} and {node} stand for each etcd node, as in ubuntu@{address}.
+    #[arg(long, value_name = "[NODE=]DESTINATION", conflicts_with_all = ["docker_host", "docker_context", "local"], help_heading = "Access")]
+    pub ssh: Vec<SshArg>,
+
+    /// Use this access method instead of choosing one automatically
+    #[arg(long, value_enum, value_name = "METHOD", help_heading = "Access")]
     pub via: Option<ViaArg>,
-    /// The same as `--via local`
+    /// Same as `--via local`
     #[arg(long, conflicts_with = "via", help_heading = "Access")]
     pub local: bool,
-    /// Image of the helper pod instead of etcd's own, which is on the node; any image does
+    /// Image for the helper pod; any image works [default: the node's etcd image]
     #[arg(long, value_name = "IMAGE", help_heading = "Access")]
     pub helper_image: Option<String>,
 }
@@ -32,19 +39,21 @@ pub struct AccessArgs {
 /// `--via`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ViaArg {
-    /// The endpoints given by --endpoints or ETCDCTL_ENDPOINTS
+    /// Connect to the endpoints given by --endpoints or ETCDCTL_ENDPOINTS
     Endpoints,
-    /// The etcd containers of Docker engines
+    /// Find the etcd containers through Docker engines
     Docker,
-    /// The files of this machine
+    /// Use the etcd files and processes on this machine
     Local,
-    /// The addresses that the Kubernetes API tells, asked straight
+    /// Log in to the nodes given by --ssh
+    Ssh,
+    /// Connect directly to the addresses found through the Kubernetes API
     Api,
-    /// Port-forwards of the Kubernetes API to the etcd pods
+    /// Port-forward to the etcd pods
     ApiPortforward,
-    /// The etcd pods' own etcdctl, by exec of the Kubernetes API
+    /// Run etcdctl inside the etcd pods
     ApiExec,
-    /// A helper pod on a node that carries etcd, made and removed by this command
+    /// Create a temporary helper pod on an etcd node
     ApiHelper,
 }
 
@@ -54,6 +63,7 @@ impl From<ViaArg> for Via {
             ViaArg::Endpoints => Self::Endpoints,
             ViaArg::Docker => Self::Docker,
             ViaArg::Local => Self::Local,
+            ViaArg::Ssh => Self::Ssh,
             ViaArg::Api => Self::Api,
             ViaArg::ApiPortforward => Self::ApiPortforward,
             ViaArg::ApiExec => Self::ApiExec,
@@ -69,6 +79,9 @@ impl AccessArgs {
         self.etcd.push_flags(&mut flags);
         self.kube.push_flags(&mut flags);
         self.docker.push_flags(&mut flags);
+        for ssh in &self.ssh {
+            push(&mut flags, "--ssh", &ssh.to_string());
+        }
         if let Some(via) = self.via().and_then(|via| via.to_possible_value()) {
             push(&mut flags, "--via", via.get_name());
         }

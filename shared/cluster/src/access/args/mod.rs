@@ -6,8 +6,10 @@ mod docker;
 mod etcd;
 mod group;
 mod kube;
+mod ssh;
 
 pub use docker::{DockerArgs, DockerHostArg};
 pub use etcd::EtcdArgs;
 pub use group::{AccessArgs, ViaArg};
 pub use kube::KubeArgs;
+pub use ssh::SshArg;

@@ -5,4 +5,5 @@
 pub(super) mod docker;
 pub(super) mod endpoints;
 pub(super) mod kubernetes;
-pub(super) mod local;
+pub(super) mod machine;
+pub(super) mod ssh;

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::stream::Stream;
+use super::stream::{Stream, TunnelStream};
 use super::{named_pipe, ssh, tcp, tls, unix};
 use crate::docker::{DockerHost, Endpoint, EngineError};
 
@@ -48,7 +49,11 @@ enum Transport {
     Tcp(tcp::Tcp),
     Tls(tcp::Tcp, tls::Tls),
     Ssh(ssh::Ssh),
+    Tunnel(Tunnel),
 }
+
+type Tunnel =
+    Box<dyn Fn() -> BoxFuture<'static, std::io::Result<Box<dyn TunnelStream>>> + Send + Sync>;
 
 /// An [`EngineError`] on its way through hyper, which wants a boxable error.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -95,6 +100,15 @@ impl Connector {
         })))
     }
 
+    pub(in crate::docker) fn through(name: String, tunnel: Tunnel, allowed: Duration) -> Self {
+        Self(Arc::new(Inner {
+            name,
+            transport: Transport::Tunnel(tunnel),
+            allowed,
+            making: watch::Sender::new(0),
+        }))
+    }
+
     /// The engine's address.
     pub(in crate::docker) fn name(&self) -> &str {
         &self.0.name
@@ -137,6 +151,10 @@ impl Connector {
                 Transport::Tcp(tcp) => tcp.connect(&self.0.name).await.map(Stream::new),
                 Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(&self.0.name).await?).await,
                 Transport::Ssh(ssh) => ssh.connect(&self.0.name).await,
+                Transport::Tunnel(open) => open()
+                    .await
+                    .map(Stream::new)
+                    .map_err(|error| translate(&self.0.name, &error)),
             }
         };
         match timeout(self.0.allowed, work).await {

@@ -12,3 +12,4 @@ mod tls;
 mod unix;
 
 pub(super) use connector::{Connector, Fault};
+pub use stream::TunnelStream;

@@ -9,14 +9,14 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// What every transport yields.
-pub(super) trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
+pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
 
 /// A byte stream to an engine as hyper wants it.
-pub(in crate::docker) struct Stream(TokioIo<Box<dyn Bytes>>);
+pub(in crate::docker) struct Stream(TokioIo<Box<dyn TunnelStream>>);
 
 impl Stream {
-    pub(super) fn new(bytes: impl Bytes + 'static) -> Self {
+    pub(super) fn new(bytes: impl TunnelStream + 'static) -> Self {
         Self(TokioIo::new(Box::new(bytes)))
     }
 }

@@ -3,9 +3,10 @@
 use jiff::Timestamp;
 use node_helper::{Kind, Outcome};
 
-use super::{Places, names};
+use super::names;
+use super::places::Places;
 use crate::node::NodeError;
-use crate::node::hands::{HelperHands, check};
+use crate::node::transport::{HelperRunner, check};
 
 /// Renames the member's data beside itself; returns the pairs (from, to), also of what an earlier
 /// life of the run had renamed already.
@@ -13,7 +14,7 @@ use crate::node::hands::{HelperHands, check};
 /// # Errors
 /// A rename failed.
 pub async fn set_aside(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     stamp: &str,
 ) -> Result<Vec<(String, String)>, NodeError> {
@@ -25,7 +26,7 @@ pub async fn set_aside(
         if let Some(copy) = &copy {
             words.extend(["--", "stat", copy]);
         }
-        let lines = check(hands.place(), hands.run(&words, None).await?)?;
+        let lines = check(runner.place(), runner.run(&words, None).await?)?;
         let absent = |wanted: &str| {
             lines.iter().any(|line| {
                 matches!(line, Outcome::Stat(stat)
@@ -38,8 +39,8 @@ pub async fn set_aside(
             to = names::aside(&path, &crate::run::stamp(Timestamp::now()));
         }
         if !absent(&path) {
-            let lines = hands.run(&["rename", &path, &to], None).await?;
-            check(hands.place(), lines)?;
+            let lines = runner.run(&["rename", &path, &to], None).await?;
+            check(runner.place(), lines)?;
         }
         done.push((path, to));
     }
@@ -50,7 +51,7 @@ pub async fn set_aside(
 ///
 /// # Errors
 /// It is none, or cannot be removed.
-pub async fn remove_aside(hands: &dyn HelperHands, path: &str) -> Result<(), NodeError> {
-    let lines = hands.run(&["remove-aside", path], None).await?;
-    check(hands.place(), lines).map(drop)
+pub async fn remove_aside(runner: &dyn HelperRunner, path: &str) -> Result<(), NodeError> {
+    let lines = runner.run(&["remove-aside", path], None).await?;
+    check(runner.place(), lines).map(drop)
 }

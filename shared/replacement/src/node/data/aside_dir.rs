@@ -6,24 +6,14 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::{Places, names};
+use super::names;
+use super::places::{AsideDir, Places};
 use crate::node_view::{AsideView, Obstacle};
 
 /// Beside the data itself there has to be room for folders and for what a file system needs.
 const MARGIN: u64 = 16_000_000;
 /// Files take whole blocks.
 const BLOCK: u64 = 4096;
-
-/// The folder that `--aside-dir` names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AsideDir {
-    /// As the helper sees it.
-    pub path: String,
-    /// As the node itself names it.
-    pub on_node: String,
-    /// The data folder, as the node itself names it: a copy says where it came from.
-    pub origin: String,
-}
 
 impl AsideDir {
     /// The copy of what was set aside under this stamp, as the helper sees it.

@@ -12,8 +12,10 @@ use std::collections::BTreeMap;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::aside_dir::uncopyable;
-use super::{Places, hold_aside, names};
-use crate::node::hands::{HelperHands, check};
+use super::hold::hold_aside;
+use super::names;
+use super::places::Places;
+use crate::node::transport::{HelperRunner, check};
 use crate::node::{Leftover, LeftoverKind, NodeError, Watch};
 
 /// Bytes that one request copies or compares: a slow disk does that, too, before a request is given up.
@@ -54,7 +56,7 @@ impl Task {
 /// # Errors
 /// A copy failed or differs, another process holds the database, or `watch` wants an end.
 pub async fn copy_away(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     since: &str,
     watch: Watch<'_>,
@@ -63,12 +65,12 @@ pub async fn copy_away(
         return Ok(Vec::new());
     };
     let mut copied = Vec::new();
-    for (stamp, loads) in loads(hands, places, since).await? {
+    for (stamp, loads) in loads(runner, places, since).await? {
         if let Some(member) = loads.iter().find(|load| load.name == names::IN_COPY[0]) {
-            hold_aside(hands, &database(member)).await?;
+            hold_aside(runner, &database(member)).await?;
         }
         let whole = aside.copy(&stamp);
-        let stat = check(hands.place(), hands.run(&["stat", &whole], None).await?)?;
+        let stat = check(runner.place(), runner.run(&["stat", &whole], None).await?)?;
         let is_absent =
             |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
         let is_new = stat.iter().any(is_absent);
@@ -80,7 +82,7 @@ pub async fn copy_away(
         let (mut make, mut compare) = (Vec::new(), Vec::new());
         for load in &loads {
             let to = format!("{target}/{}", load.name);
-            let entries = entries(hands, load).await?;
+            let entries = entries(runner, load).await?;
             plan_copy(&load.from, &to, &entries, &mut make, &mut compare);
             copied.push((
                 load.from.clone(),
@@ -90,21 +92,21 @@ pub async fn copy_away(
         if is_new {
             // What an interrupted run had copied is not believed.
             let words = ["remove-aside", &target, "--", "mkdir", &target];
-            check(hands.place(), hands.run(&words, None).await?)?;
+            check(runner.place(), runner.run(&words, None).await?)?;
             let note = format!("{target}/{ORIGIN}");
-            let words = ["write", &note, "--from", hands.content_path()];
+            let words = ["write", &note, "--from", runner.content_path()];
             let text = format!("{}\n", aside.origin);
-            let lines = hands.run(&words, Some(text.as_bytes())).await?;
-            check(hands.place(), lines)?;
+            let lines = runner.run(&words, Some(text.as_bytes())).await?;
+            check(runner.place(), lines)?;
             make.append(&mut compare);
         }
         // A whole copy has its name only after it was compared; what is left of the original is compared
         // with it once more, for time has passed.
         let tasks = if is_new { make } else { compare };
-        work(hands, &tasks, watch).await?;
+        work(runner, &tasks, watch).await?;
         if is_new {
-            let lines = hands.run(&["rename", &target, &whole], None).await?;
-            check(hands.place(), lines)?;
+            let lines = runner.run(&["rename", &target, &whole], None).await?;
+            check(runner.place(), lines)?;
         }
     }
     Ok(copied)
@@ -116,19 +118,19 @@ pub async fn copy_away(
 /// # Errors
 /// A file has no copy of its size, or cannot be removed; what is left is still there.
 pub async fn remove_copied(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     since: &str,
 ) -> Result<(), NodeError> {
     let Some(aside) = &places.aside else {
         return Ok(());
     };
-    for (stamp, loads) in loads(hands, places, since).await? {
+    for (stamp, loads) in loads(runner, places, since).await? {
         let (mut files, mut folders) = (Vec::new(), Vec::new());
         for load in &loads {
             let copy = format!("{}/{}", aside.copy(&stamp), load.name);
             folders.push(Task::new(["remove-copied", &load.from, &copy]));
-            for stat in entries(hands, load).await? {
+            for stat in entries(runner, load).await? {
                 let rest = stat.path.strip_prefix(&load.from).unwrap_or_default();
                 let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{rest}")]);
                 if stat.kind == Kind::Folder {
@@ -142,22 +144,25 @@ pub async fn remove_copied(
         files.sort_by_key(|(is_database, _)| *is_database);
         let files = files.into_iter().map(|(_, task)| task);
         let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
-        work(hands, &tasks, &|_, _| true).await?;
+        work(runner, &tasks, &|_, _| true).await?;
     }
     // The room of a file that is removed is free when nobody has it open any more.
-    hands.end_holder().await
+    runner.end_holder().await
 }
 
 /// The copies of this member's data that lie there, unfinished ones among them.
 ///
 /// # Errors
 /// They could not be looked at.
-pub async fn copies(hands: &dyn HelperHands, places: &Places) -> Result<Vec<Leftover>, NodeError> {
+pub async fn copies(
+    runner: &dyn HelperRunner,
+    places: &Places,
+) -> Result<Vec<Leftover>, NodeError> {
     let Some(aside) = &places.aside else {
         return Ok(Vec::new());
     };
     let words = ["tree", &aside.path, "--flat"];
-    let lines = check(hands.place(), hands.run(&words, None).await?)?;
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
     let mut found = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
@@ -169,7 +174,7 @@ pub async fn copies(hands: &dyn HelperHands, places: &Places) -> Result<Vec<Left
         // Another member's of the same node may lie beside it.
         let note = format!("{}/{ORIGIN}", stat.path);
         let words = ["read", &note, "--if-there"];
-        let said = check(hands.place(), hands.run(&words, None).await?)?;
+        let said = check(runner.place(), runner.run(&words, None).await?)?;
         let text = node_helper::read_content(&said, &note).unwrap_or_default();
         if text.trim_ascii_end() == aside.origin.as_bytes() {
             found.push(Leftover {
@@ -190,7 +195,7 @@ fn database(load: &Load) -> String {
 
 /// Everything that this run has set aside beside the data, by its stamps.
 async fn loads(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     since: &str,
 ) -> Result<BTreeMap<String, Vec<Load>>, NodeError> {
@@ -199,7 +204,7 @@ async fn loads(
     if let Some(parent) = parent.as_deref().filter(|p| *p != places.data_dir) {
         words.extend(["--", "tree", parent, "--flat"]);
     }
-    let lines = check(hands.place(), hands.run(&words, None).await?)?;
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
     let mut found: BTreeMap<String, Vec<Load>> = BTreeMap::new();
     for (path, name) in places.to_set_aside().iter().zip(names::IN_COPY) {
         for line in &lines {
@@ -218,15 +223,15 @@ async fn loads(
 }
 
 /// What lies in a load, each folder before what is in it.
-async fn entries(hands: &dyn HelperHands, load: &Load) -> Result<Vec<Stat>, NodeError> {
+async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, NodeError> {
     let words = ["tree", &load.from];
-    let lines = check(hands.place(), hands.run(&words, None).await?)?;
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
     let mut found = Vec::new();
     for line in lines {
         match line {
             Outcome::Entry(stat) => {
                 if let Some(why) = uncopyable(&stat) {
-                    return Err(unexpected(hands, format!("{why}: it is not copied")));
+                    return Err(unexpected(runner, format!("{why}: it is not copied")));
                 }
                 found.push(stat);
             }
@@ -235,7 +240,7 @@ async fn entries(hands: &dyn HelperHands, load: &Load) -> Result<Vec<Stat>, Node
                 ..
             } => {
                 let why = format!("another file system is mounted in \"{}\"", load.from);
-                return Err(unexpected(hands, why));
+                return Err(unexpected(runner, why));
             }
             _ => {}
         }
@@ -302,7 +307,11 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     found
 }
 
-async fn work(hands: &dyn HelperHands, tasks: &[Task], watch: Watch<'_>) -> Result<(), NodeError> {
+async fn work(
+    runner: &dyn HelperRunner,
+    tasks: &[Task],
+    watch: Watch<'_>,
+) -> Result<(), NodeError> {
     let all = tasks.iter().map(|task| task.bytes).sum();
     let mut done = 0;
     for batch in batches(tasks) {
@@ -313,7 +322,7 @@ async fn work(hands: &dyn HelperHands, tasks: &[Task], watch: Watch<'_>) -> Resu
             .iter()
             .map(|task| task.words.iter().map(String::as_str).collect())
             .collect();
-        let lines = hands.run(&commands.join(&"--"), None).await?;
+        let lines = runner.run(&commands.join(&"--"), None).await?;
         let differs = lines.iter().find_map(|line| match line {
             Outcome::Failed { tried, path, .. } if tried == "compare" => Some(path),
             _ => None,
@@ -323,17 +332,17 @@ async fn work(hands: &dyn HelperHands, tasks: &[Task], watch: Watch<'_>) -> Resu
                 "the copy \"{path}\" differs from its original, of which nothing was removed: the disk \
                  below the copy is not to be trusted, or somebody has changed one of them"
             );
-            return Err(unexpected(hands, why));
+            return Err(unexpected(runner, why));
         }
-        check(hands.place(), lines)?;
+        check(runner.place(), lines)?;
         done += batch.iter().map(|task| task.bytes).sum::<u64>();
     }
     Ok(())
 }
 
-fn unexpected(hands: &dyn HelperHands, why: String) -> NodeError {
+fn unexpected(runner: &dyn HelperRunner, why: String) -> NodeError {
     NodeError::Unexpected {
-        place: hands.place().to_owned(),
+        place: runner.place().to_owned(),
         why,
     }
 }

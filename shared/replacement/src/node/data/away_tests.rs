@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
+use async_trait::async_trait;
 use diagnosis::model::RefusalId;
-use futures_util::future::LocalBoxFuture;
 use node_helper::Outcome;
 
 use super::{AsideDir, Places, copies, copy_away, look, remove_aside, remove_copied, set_aside};
-use crate::node::hands::HelperHands;
+use crate::node::transport::HelperRunner;
 use crate::node::{NodeError, Watch};
 
 const STAMP: &str = "20261122T101530Z";
@@ -48,14 +48,14 @@ enum Death {
 }
 
 /// Runs the program here; its holder is a child of this test alone.
-struct Hands {
+struct TestRunner {
     content: String,
     death: Death,
     requests: Cell<usize>,
     holder: RefCell<Option<Child>>,
 }
 
-impl Hands {
+impl TestRunner {
     fn dead() -> NodeError {
         NodeError::Unexpected {
             place: "here".to_owned(),
@@ -71,70 +71,58 @@ impl Hands {
     }
 }
 
-impl Drop for Hands {
+impl Drop for TestRunner {
     fn drop(&mut self) {
         self.end();
     }
 }
 
-impl HelperHands for Hands {
+#[async_trait(?Send)]
+impl HelperRunner for TestRunner {
     fn place(&self) -> &str {
         "here"
     }
 
-    fn run<'a>(
-        &'a self,
-        words: &'a [&'a str],
-        content: Option<&'a [u8]>,
-    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
-        Box::pin(async move {
-            let number = self.requests.replace(self.requests.get() + 1);
-            if self.death == Death::Before(number) {
-                return Err(Self::dead());
-            }
-            if let Some(content) = content {
-                fs::write(&self.content, content).unwrap();
-            }
-            let output = Command::new(program()).args(words).output().unwrap();
-            if self.death == Death::After(number) {
-                return Err(Self::dead());
-            }
-            Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
-        })
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let number = self.requests.replace(self.requests.get() + 1);
+        if self.death == Death::Before(number) {
+            return Err(Self::dead());
+        }
+        if let Some(content) = content {
+            fs::write(&self.content, content).unwrap();
+        }
+        let output = Command::new(program()).args(words).output().unwrap();
+        if self.death == Death::After(number) {
+            return Err(Self::dead());
+        }
+        Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
     }
 
     fn content_path(&self) -> &str {
         &self.content
     }
 
-    fn program_version<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<String, NodeError>> {
-        Box::pin(async { Ok(String::new()) })
+    async fn program_version(&self, _: &str) -> Result<String, NodeError> {
+        Ok(String::new())
     }
 
-    fn start_holder<'a>(
-        &'a self,
-        words: &'a [&'a str],
-    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
-        Box::pin(async move {
-            let mut command = Command::new(program());
-            let mut child = command.args(words).stdout(Stdio::piped()).spawn().unwrap();
-            let mut line = String::new();
-            let mut said = BufReader::new(child.stdout.take().unwrap());
-            said.read_line(&mut line).unwrap();
-            self.holder.replace(Some(child));
-            Ok(node_helper::parse(&line).unwrap())
-        })
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let mut command = Command::new(program());
+        let mut child = command.args(words).stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        let mut said = BufReader::new(child.stdout.take().unwrap());
+        said.read_line(&mut line).unwrap();
+        self.holder.replace(Some(child));
+        Ok(node_helper::parse(&line).unwrap())
     }
 
-    fn holder_runs(&self) -> LocalBoxFuture<'_, Result<bool, NodeError>> {
-        Box::pin(async { Ok(self.holder.borrow().is_some()) })
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        Ok(self.holder.borrow().is_some())
     }
 
-    fn end_holder(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(async {
-            self.end();
-            Ok(())
-        })
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        self.end();
+        Ok(())
     }
 }
 
@@ -188,8 +176,8 @@ impl Scene {
         }
     }
 
-    fn hands(&self, death: Death) -> Hands {
-        Hands {
+    fn runner(&self, death: Death) -> TestRunner {
+        TestRunner {
             content: self.path("content"),
             death,
             requests: Cell::new(0),
@@ -202,10 +190,10 @@ impl Scene {
     }
 
     /// The whole step, as it is taken.
-    async fn step(&self, hands: &Hands) -> Result<Vec<(String, String)>, NodeError> {
-        set_aside(hands, &self.places, STAMP).await?;
-        let copied = copy_away(hands, &self.places, STAMP, GOES_ON).await?;
-        remove_copied(hands, &self.places, STAMP).await?;
+    async fn step(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
+        set_aside(runner, &self.places, STAMP).await?;
+        let copied = copy_away(runner, &self.places, STAMP, GOES_ON).await?;
+        remove_copied(runner, &self.places, STAMP).await?;
         Ok(copied)
     }
 
@@ -254,8 +242,8 @@ impl Scene {
 #[tokio::test]
 async fn a_folder_on_the_datas_own_disk_is_refused() {
     let mut scene = Scene::new();
-    let hands = scene.hands(Death::Never);
-    let seen = look(&hands, &scene.places).await.unwrap();
+    let runner = scene.runner(Death::Never);
+    let seen = look(&runner, &scene.places).await.unwrap();
     let [obstacle] = &seen.obstacles[..] else {
         panic!("{:?}", seen.obstacles);
     };
@@ -268,7 +256,7 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
     assert!(seen.view.aside.unwrap().takes_bytes > 300_000);
 
     scene.places.aside.as_mut().unwrap().path = scene.path("nowhere");
-    let seen = look(&hands, &scene.places).await.unwrap();
+    let seen = look(&runner, &scene.places).await.unwrap();
     assert!(
         seen.obstacles[0].sentence.contains("is not there"),
         "{:?}",
@@ -280,25 +268,25 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
 #[tokio::test]
 async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
     let scene = Scene::new();
-    let hands = scene.hands(Death::Never);
-    let copied = scene.step(&hands).await.unwrap();
+    let runner = scene.runner(Death::Never);
+    let copied = scene.step(&runner).await.unwrap();
     scene.assert_moved("at once");
     let copy = format!("/mnt/b/etcd-before-{STAMP}/member");
     assert_eq!(
         copied[0],
         (scene.path(&format!("data/member.before-{STAMP}")), copy)
     );
-    assert!(hands.holder.borrow().is_none(), "the room is free");
+    assert!(runner.holder.borrow().is_none(), "the room is free");
 
     // It can be removed by its name, and another member's is not shown.
-    let found = copies(&hands, &scene.places).await.unwrap();
+    let found = copies(&runner, &scene.places).await.unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, format!("/mnt/b/etcd-before-{STAMP}"));
     let mut others = scene.places.clone();
     others.aside.as_mut().unwrap().origin = "/var/lib/etcd-2".to_owned();
-    assert_eq!(copies(&hands, &others).await.unwrap(), []);
-    remove_aside(&hands, &found[0].inner_path).await.unwrap();
-    assert_eq!(copies(&hands, &scene.places).await.unwrap(), []);
+    assert_eq!(copies(&runner, &others).await.unwrap(), []);
+    remove_aside(&runner, &found[0].inner_path).await.unwrap();
+    assert_eq!(copies(&runner, &scene.places).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -308,9 +296,9 @@ async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
         for death in [Death::Before(number), Death::After(number)] {
             let at = format!("{death:?}");
             let scene = Scene::new();
-            has_died = scene.step(&scene.hands(death)).await.is_err();
+            has_died = scene.step(&scene.runner(death)).await.is_err();
             scene.assert_nothing_is_lost(&at);
-            scene.step(&scene.hands(Death::Never)).await.unwrap();
+            scene.step(&scene.runner(Death::Never)).await.unwrap();
             scene.assert_moved(&at);
         }
         if !has_died {
@@ -323,22 +311,22 @@ async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
 #[tokio::test]
 async fn a_copy_that_differs_costs_nothing_of_the_original() {
     let scene = Scene::new();
-    let hands = scene.hands(Death::Never);
-    set_aside(&hands, &scene.places, STAMP).await.unwrap();
-    copy_away(&hands, &scene.places, STAMP, GOES_ON)
+    let runner = scene.runner(Death::Never);
+    set_aside(&runner, &scene.places, STAMP).await.unwrap();
+    copy_away(&runner, &scene.places, STAMP, GOES_ON)
         .await
         .unwrap();
     let copy = scene.copy("member/snap/db");
     let mut bytes = fs::read(&copy).unwrap();
     bytes[150_000] ^= 1;
     fs::write(&copy, bytes).unwrap();
-    let error = scene.step(&hands).await.unwrap_err().to_string();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
     assert!(error.contains("differs from its original"), "{error}");
     scene.assert_nothing_is_lost("differs");
 
     // What has come there since the copy stays, too.
     fs::remove_file(&copy).unwrap();
-    let error = scene.step(&hands).await.unwrap_err().to_string();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
     assert!(error.contains("No such file"), "{error}");
     scene.assert_nothing_is_lost("not copied");
 }
@@ -346,18 +334,18 @@ async fn a_copy_that_differs_costs_nothing_of_the_original() {
 #[tokio::test]
 async fn it_stops_when_it_is_told_to_and_while_another_process_has_the_database() {
     let scene = Scene::new();
-    let hands = scene.hands(Death::Never);
-    set_aside(&hands, &scene.places, STAMP).await.unwrap();
-    let stopped = copy_away(&hands, &scene.places, STAMP, &|_, _| false).await;
+    let runner = scene.runner(Death::Never);
+    set_aside(&runner, &scene.places, STAMP).await.unwrap();
+    let stopped = copy_away(&runner, &scene.places, STAMP, &|_, _| false).await;
     assert!(matches!(stopped, Err(NodeError::Stopped)), "{stopped:?}");
     scene.assert_nothing_is_lost("stopped");
 
-    hands.end();
+    runner.end();
     let held = File::open(scene.original("member/snap/db").unwrap()).unwrap();
     held.try_lock().unwrap();
-    let error = scene.step(&hands).await.unwrap_err().to_string();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
     assert!(error.ends_with("(data-in-use)"), "{error}");
     held.unlock().unwrap();
-    scene.step(&hands).await.unwrap();
+    scene.step(&runner).await.unwrap();
     scene.assert_moved("after all");
 }

@@ -3,8 +3,9 @@
 use diagnosis::model::RefusalId;
 use node_helper::Outcome;
 
-use super::{Places, names};
-use crate::node::hands::{HelperHands, check};
+use super::names;
+use super::places::Places;
+use crate::node::transport::{HelperRunner, check};
 use crate::node::{NodeError, RunRecord};
 use crate::node_view::LockHolder;
 use crate::refusals::Refusal;
@@ -14,28 +15,28 @@ use crate::refusals::Refusal;
 /// # Errors
 /// Another run's lies there (a refusal), or it cannot be written.
 pub async fn write_lock(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
-    let content = serde_json::to_vec(holder).map_err(|error| unexpected(hands, &error))?;
-    if write(hands, places, names::LOCK_FILE, &content, true).await? {
+    let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
+    if write(runner, places, names::LOCK_FILE, &content, true).await? {
         return Ok(());
     }
     let path = places.beside(names::LOCK_FILE);
-    let lines = check(hands.place(), hands.run(&["read", &path], None).await?)?;
+    let lines = check(runner.place(), runner.run(&["read", &path], None).await?)?;
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
     let theirs = read_lock(&bytes);
     if theirs.run == holder.run {
         // An earlier life's: whoever takes the locks has made sure that it is over.
-        let written = write(hands, places, names::LOCK_FILE, &content, false).await;
+        let written = write(runner, places, names::LOCK_FILE, &content, false).await;
         return written.map(drop);
     }
     Err(NodeError::Refused(Box::new(Refusal::new(
         RefusalId::AnotherReplace,
         format!(
             "{} has the lock file of a replacement begun by {} at {} (run {})",
-            hands.place(),
+            runner.place(),
             theirs.who,
             theirs.since,
             theirs.run
@@ -59,12 +60,12 @@ pub fn read_lock(bytes: &[u8]) -> LockHolder {
 /// # Errors
 /// It cannot be written.
 pub async fn write_record(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     record: &RunRecord,
 ) -> Result<(), NodeError> {
-    let content = serde_json::to_vec(record).map_err(|error| unexpected(hands, &error))?;
-    write(hands, places, names::RECORD_FILE, &content, false)
+    let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
+    write(runner, places, names::RECORD_FILE, &content, false)
         .await
         .map(drop)
 }
@@ -73,32 +74,32 @@ pub async fn write_record(
 ///
 /// # Errors
 /// They are there and cannot be removed.
-pub async fn release(hands: &dyn HelperHands, places: &Places) -> Result<(), NodeError> {
+pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
     let (lock, record) = (
         places.beside(names::LOCK_FILE),
         places.beside(names::RECORD_FILE),
     );
     let words = ["release", &lock, "--", "release", &record];
-    let lines = hands.run(&words, None).await?;
-    check(hands.place(), lines).map(drop)
+    let lines = runner.run(&words, None).await?;
+    check(runner.place(), lines).map(drop)
 }
 
 /// Whether it was written: with `new` an existing file is left as it is. A full disk is an error of its
 /// own.
 async fn write(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     places: &Places,
     name: &str,
     content: &[u8],
     new: bool,
 ) -> Result<bool, NodeError> {
     let path = places.beside(name);
-    let from = hands.content_path();
+    let from = runner.content_path();
     let mut words = vec!["write", &path, "--from", from, "--mode", "600"];
     if new {
         words.push("--new");
     }
-    let lines = hands.run(&words, Some(content)).await?;
+    let lines = runner.run(&words, Some(content)).await?;
     // ENOSPC, EDQUOT
     let is_full = |line: &Outcome| {
         matches!(
@@ -111,7 +112,7 @@ async fn write(
     };
     if lines.iter().any(is_full) {
         return Err(NodeError::Full {
-            place: hands.place().to_owned(),
+            place: runner.place().to_owned(),
             path,
         });
     }
@@ -121,12 +122,12 @@ async fn write(
     if exists {
         return Ok(false);
     }
-    check(hands.place(), lines).map(|_| true)
+    check(runner.place(), lines).map(|_| true)
 }
 
-fn unexpected(hands: &dyn HelperHands, why: &dyn std::fmt::Display) -> NodeError {
+fn unexpected(runner: &dyn HelperRunner, why: &dyn std::fmt::Display) -> NodeError {
     NodeError::Unexpected {
-        place: hands.place().to_owned(),
+        place: runner.place().to_owned(),
         why: why.to_string(),
     }
 }

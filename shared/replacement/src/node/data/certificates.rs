@@ -1,25 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::etcd::certificate_facts;
-use diagnosis::model::EtcdConfig;
 use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::Places;
+use super::places::Places;
 use crate::node_view::OwnCertificate;
-
-/// The settings that name what etcd shows to others; keys are never read.
-const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
-
-/// Setting and path of etcd's own certificates.
-pub fn paths(config: &EtcdConfig) -> Vec<(String, String)> {
-    SETTINGS
-        .iter()
-        .filter_map(|setting| Some(((*setting).to_owned(), config.get(setting)?.to_owned())))
-        .filter(|(_, path)| path.starts_with('/'))
-        .collect()
-}
 
 /// The certificates among the helper's lines; what cannot be read says nothing.
 pub(super) fn found(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {

@@ -3,9 +3,9 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 
-use super::Places;
+use super::places::Places;
 use crate::node::NodeError;
-use crate::node::hands::{HelperHands, check};
+use crate::node::transport::{HelperRunner, check};
 use crate::refusals::Refusal;
 
 /// Takes the exclusive lock that etcd takes on its database, in a process that outlives this one;
@@ -13,11 +13,11 @@ use crate::refusals::Refusal;
 ///
 /// # Errors
 /// Another process holds it (a refusal), or it could not be taken.
-pub async fn hold(hands: &dyn HelperHands, places: &Places) -> Result<(), NodeError> {
-    if hands.holder_runs().await? {
+pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+    if runner.holder_runs().await? {
         return Ok(());
     }
-    take(hands, &places.database()).await
+    take(runner, &places.database()).await
 }
 
 /// The same on a database that was set aside. Who held it until now may have held another one: that is
@@ -25,41 +25,41 @@ pub async fn hold(hands: &dyn HelperHands, places: &Places) -> Result<(), NodeEr
 ///
 /// # Errors
 /// As [`hold`].
-pub(super) async fn hold_aside(hands: &dyn HelperHands, database: &str) -> Result<(), NodeError> {
-    hands.end_holder().await?;
-    take(hands, database).await
+pub(super) async fn hold_aside(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+    runner.end_holder().await?;
+    take(runner, database).await
 }
 
-async fn take(hands: &dyn HelperHands, database: &str) -> Result<(), NodeError> {
-    let lines = hands.run(&["stat", database], None).await?;
+async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+    let lines = runner.run(&["stat", database], None).await?;
     let is_absent =
         |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
     if lines.iter().any(is_absent) {
         return Ok(());
     }
-    let said = hands.start_holder(&["lock", database]).await?;
+    let said = runner.start_holder(&["lock", database]).await?;
     match said.first() {
         Some(Outcome::Lock { .. }) => Ok(()),
         Some(Outcome::Failed {
             held_by_another: true,
             ..
         }) => {
-            hands.end_holder().await?;
+            runner.end_holder().await?;
             Err(NodeError::Refused(Box::new(Refusal::new(
                 RefusalId::DataInUse,
                 format!(
                     "another process holds the database \"{database}\" of {}",
-                    hands.place()
+                    runner.place()
                 ),
                 "find it on the node with `fuser` or `lsof` on that file and end it; then look again, the member may need no replacement",
             ))))
         }
         _ => {
-            let failed = check(hands.place(), said);
-            hands.end_holder().await?;
+            let failed = check(runner.place(), said);
+            runner.end_holder().await?;
             failed?;
             Err(NodeError::Unexpected {
-                place: hands.place().to_owned(),
+                place: runner.place().to_owned(),
                 why: "the lock on the database could not be taken".to_owned(),
             })
         }

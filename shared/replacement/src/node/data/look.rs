@@ -3,8 +3,9 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::{Places, aside_dir, beside, certificates, identity, names};
-use crate::node::hands::HelperHands;
+use super::places::Places;
+use super::{aside_dir, beside, certificates, identity, names};
+use crate::node::transport::HelperRunner;
 use crate::node::{NodeError, RunRecord};
 use crate::node_view::{DataView, LockHolder, Obstacle};
 
@@ -25,7 +26,7 @@ pub struct Seen {
 ///
 /// # Errors
 /// The helper could not be run.
-pub async fn look(hands: &dyn HelperHands, places: &Places) -> Result<Seen, NodeError> {
+pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, NodeError> {
     let (member, wal, parent) = (places.member(), places.wal(), places.wal_parent());
     let (lock, record) = (
         places.beside(names::LOCK_FILE),
@@ -64,13 +65,13 @@ pub async fn look(hands: &dyn HelperHands, places: &Places) -> Result<Seen, Node
     for (_, path) in &places.certificates {
         commands.push(vec!["read", path, "--if-there"]);
     }
-    let lines = hands.run(&commands.join(&"--"), None).await?;
+    let lines = runner.run(&commands.join(&"--"), None).await?;
     let (of_aside, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_meant(line)));
-    let mut seen = interpret(&lines, places, hands.place());
+    let mut seen = interpret(&lines, places, runner.place());
     if let Some(aside) = &places.aside {
-        let judged = aside_dir::judge(aside, places, &lines, &of_aside, hands.place());
+        let judged = aside_dir::judge(aside, places, &lines, &of_aside, runner.place());
         seen.view.aside = Some(judged.0);
         seen.obstacles.extend(judged.1);
     }

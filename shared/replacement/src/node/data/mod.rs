@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! What is done with the files of a member, whatever runs etcd there: pure words for the helper
-//! program and readings of its lines. A kind of node brings only the [`HelperHands`].
+//! program and readings of its lines. A kind of node brings only the [`HelperRunner`].
 //!
-//! [`HelperHands`]: super::HelperHands
+//! [`HelperRunner`]: super::transport::HelperRunner
 
 mod aside;
 mod aside_dir;
@@ -23,14 +23,12 @@ mod settings_file;
 mod version;
 
 pub use aside::{remove_aside, set_aside};
-pub use aside_dir::{AsideDir, missing as aside_dir_missing, unfit as aside_dir_unfit};
+pub use aside_dir::{missing as aside_dir_missing, unfit as aside_dir_unfit};
 pub use away::{copies, copy_away, remove_copied};
 pub use beside::{release, write_lock, write_record};
 pub use by_hand::set_aside_by_hand;
-pub use certificates::paths as certificate_paths;
 pub use hold::hold;
-use hold::hold_aside;
 pub use look::{Seen, look, mount_inside, mount_point};
-pub use places::Places;
+pub use places::{AsideDir, Places};
 pub use settings_file::replace_settings_file;
 pub use version::{etcd_version, logged_version, tagged_version};

@@ -2,7 +2,28 @@
 
 use diagnosis::model::EtcdConfig;
 
-use super::{AsideDir, certificate_paths};
+/// The settings that name what etcd shows to others; keys are never read.
+const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
+
+/// Setting and path of etcd's own certificates.
+fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
+    SETTINGS
+        .iter()
+        .filter_map(|setting| Some(((*setting).to_owned(), config.get(setting)?.to_owned())))
+        .filter(|(_, path)| path.starts_with('/'))
+        .collect()
+}
+
+/// The folder that `--aside-dir` names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AsideDir {
+    /// As the helper sees it.
+    pub path: String,
+    /// As the node itself names it.
+    pub on_node: String,
+    /// The data folder, as the node itself names it: a copy says where it came from.
+    pub origin: String,
+}
 
 /// etcd's default where `--data-dir` is not given (server/embed/config.go).
 fn default_data_dir(config: &EtcdConfig) -> String {

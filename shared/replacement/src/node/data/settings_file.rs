@@ -4,7 +4,7 @@ use node_helper::{Kind, Outcome};
 
 use super::names;
 use crate::node::NodeError;
-use crate::node::hands::{HelperHands, check};
+use crate::node::transport::{HelperRunner, check};
 
 /// Replaces etcd's config file by `text`: the old one is kept beside it, the new one is written
 /// beside and moved in, with the old one's owner and mode. Returns where the old one is kept.
@@ -12,15 +12,15 @@ use crate::node::hands::{HelperHands, check};
 /// # Errors
 /// It is no regular file, or the old one could not be kept or the new one not written.
 pub async fn replace_settings_file(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     path: &str,
     text: &str,
     stamp: &str,
 ) -> Result<String, NodeError> {
     let kept = names::aside(path, stamp);
     let lines = check(
-        hands.place(),
-        hands
+        runner.place(),
+        runner
             .run(&["stat", path, "--", "stat", &kept], None)
             .await?,
     )?;
@@ -32,7 +32,7 @@ pub async fn replace_settings_file(
     };
     if kind_of(path) != Some(Kind::File) {
         return Err(NodeError::Unexpected {
-            place: hands.place().to_owned(),
+            place: runner.place().to_owned(),
             why: format!("\"{path}\" is not a regular file"),
         });
     }
@@ -40,11 +40,11 @@ pub async fn replace_settings_file(
     if kind_of(&kept) == Some(Kind::Absent) {
         // Beside and moved in, as the new one: half a copy would be taken for the whole one later.
         let words = ["write", &kept, "--from", path, "--like", path, "--new"];
-        let lines = hands.run(&words, None).await?;
-        check(hands.place(), lines)?;
+        let lines = runner.run(&words, None).await?;
+        check(runner.place(), lines)?;
     }
-    let words = ["write", path, "--from", hands.content_path()];
-    let lines = hands.run(&words, Some(text.as_bytes())).await?;
-    check(hands.place(), lines)?;
+    let words = ["write", path, "--from", runner.content_path()];
+    let lines = runner.run(&words, Some(text.as_bytes())).await?;
+    check(runner.place(), lines)?;
     Ok(kept)
 }

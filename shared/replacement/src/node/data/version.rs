@@ -2,11 +2,11 @@
 
 use diagnosis::model::Version;
 
-use crate::node::hands::HelperHands;
+use crate::node::transport::HelperRunner;
 
 /// What `etcd --version` of the image says; `None` where it could not be told.
-pub async fn etcd_version(hands: &dyn HelperHands, program: &str) -> Option<Version> {
-    version_in(&hands.program_version(program).await.ok()?)
+pub async fn etcd_version(runner: &dyn HelperRunner, program: &str) -> Option<Version> {
+    version_in(&runner.program_version(program).await.ok()?)
 }
 
 /// The version that etcd says in its log at each start: the last one.

@@ -4,6 +4,7 @@ use containers::docker::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;
+use crate::node::transport::docker::names as helper_names;
 
 /// How many containers are asked about at the same time.
 const AT_ONCE: usize = 8;
@@ -64,7 +65,7 @@ pub async fn look(
         for own in own_names {
             if own == name {
                 found.current = inspect(engine, &id).await?;
-            } else if own == names::holder(name) {
+            } else if own == helper_names::holder(name) {
                 if listed["State"].as_str() == Some("running") {
                     found.holder = Some(id.clone());
                 } else {
@@ -75,7 +76,7 @@ pub async fn look(
                 if kept.as_deref().is_none_or(|newest| newest < own) {
                     kept = Some(own.to_owned());
                 }
-            } else if listed["Labels"][names::LABEL].is_null() {
+            } else if listed["Labels"][helper_names::LABEL].is_null() {
                 others.push((own.to_owned(), id.clone()));
             }
         }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Settings};
 use containers::docker::{Engine, EngineOptions, Environment, resolve};
 use diagnosis::model::{ProcessKind, ProcessObservation, RefusalId};
-use futures_util::future::LocalBoxFuture;
 
 use super::names;
 use super::node::DockerNode;
@@ -19,6 +19,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// Members in containers of Docker engines.
 pub struct Docker;
 
+#[async_trait(?Send)]
 impl NodeKind for Docker {
     fn is_for(&self, opening: &Opening<'_>) -> bool {
         opening.process.is_some_and(|process| {
@@ -27,20 +28,15 @@ impl NodeKind for Docker {
         })
     }
 
-    fn open<'a>(
-        &'a self,
-        opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>> {
-        Box::pin(async move {
-            let process = opening
-                .process
-                .ok_or_else(|| ShownError::failed("there is no container to open"))?;
-            let engine = engine_of(opening.settings, process)?;
-            // A container that an earlier run set aside stands for the name that it had.
-            let container = names::base(&process.name);
-            let node = DockerNode::new(engine, container, opening);
-            Ok(Box::new(node) as Box<dyn MemberManager>)
-        })
+    async fn open(&self, opening: &Opening<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
+        let process = opening
+            .process
+            .ok_or_else(|| ShownError::failed("there is no container to open"))?;
+        let engine = engine_of(opening.settings, process).await?;
+        // A container that an earlier run set aside stands for the name that it had.
+        let container = names::base(&process.name);
+        let node = DockerNode::new(engine, container, opening);
+        Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
     /// Every engine that was asked answers, and one of them has no etcd container: that is the
@@ -74,7 +70,17 @@ impl NodeKind for Docker {
 }
 
 /// The engine that a process was seen on.
-fn engine_of(settings: &Settings, process: &ProcessObservation) -> Result<Engine, ShownError> {
+async fn engine_of(
+    settings: &Settings,
+    process: &ProcessObservation,
+) -> Result<Engine, ShownError> {
+    if let Some(machine) = settings.nodes.machine(&process.seen_on) {
+        return machine.docker_engine().await.ok_or_else(|| {
+            ShownError::unknown(format!("Docker is not responding on {}", machine.name())).hinted(
+                "start it on the node, then run the command again:\n  sudo systemctl start docker",
+            )
+        });
+    }
     let by_context = settings.docker_context.as_deref();
     let targets = access::engine_targets(&[], by_context, &[], DEADLINE, DEADLINE)?;
     if let Some(target) = targets

@@ -22,7 +22,7 @@ const TWO_RUNS_LINES: u32 = 1000;
 
 /// Looking; nothing is changed but a probe file that comes and goes.
 impl DockerNode {
-    pub(super) async fn look(&self) -> Result<NodeView, NodeError> {
+    pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let found = self.containers().await?;
         let mut seen = NodeView {
             place: self.name(),
@@ -136,8 +136,8 @@ impl DockerNode {
                 Ok(program) => {
                     let look = async |places: &Places| {
                         let mounts = mounts::requests(&all, &needed, places);
-                        let hands = self.hands_with(&template.inspect, program.clone(), mounts);
-                        data::look(&hands, places).await
+                        let runner = self.runner_with(&template.inspect, program.clone(), mounts);
+                        data::look(&runner, places).await
                     };
                     match self.look_without_aside(places, look).await {
                         Ok(looked) => seen = looked,
@@ -206,8 +206,8 @@ impl DockerNode {
             return known;
         }
         let program = self.program().await.ok()?;
-        let hands = self.hands_with(inspect, program, Vec::new());
-        let version = data::etcd_version(&hands, &view::etcd_program(inspect)).await;
+        let runner = self.runner_with(inspect, program, Vec::new());
+        let version = data::etcd_version(&runner, &view::etcd_program(inspect)).await;
         self.cache.borrow_mut().version = Some(version);
         version
     }

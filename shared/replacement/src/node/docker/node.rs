@@ -5,15 +5,15 @@ use std::cell::RefCell;
 use ::containers::docker::Engine;
 use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, Version};
+use node_helper::HelperSource;
 use serde_json::Value;
 
 use super::containers::{self, Containers};
-use super::hands::DockerHands;
 use super::mounts;
-use super::session::Sessions;
 use super::settings_file::{self, SettingsFile};
 use crate::node::data::{AsideDir, Places, Seen};
-use crate::node::{HelperSource, NodeError, Opening};
+use crate::node::transport::docker::{DockerRunner, Sessions};
+use crate::node::{NodeError, Opening};
 
 /// One member in a container of one engine.
 pub struct DockerNode {
@@ -51,7 +51,7 @@ impl DockerNode {
             engine,
             container: container.trim_start_matches('/').to_owned(),
             run: opening.run.to_owned(),
-            helper: opening.helper.clone(),
+            helper: opening.settings.helper.clone(),
             aside_dir: opening.aside_dir.map(str::to_owned),
             sessions: Sessions::default(),
             cache: RefCell::default(),
@@ -137,11 +137,11 @@ impl DockerNode {
         program
     }
 
-    /// Hands that reach the data of `template`; `None` where it lies in the container's own layer.
-    pub(super) async fn hands(
+    /// A runner that reaches the data of `template`; `None` where it lies in the container's own layer.
+    pub(super) async fn runner(
         &self,
         template: &Template,
-    ) -> Result<Option<DockerHands<'_>>, NodeError> {
+    ) -> Result<Option<DockerRunner<'_>>, NodeError> {
         let all = mounts::mounts(&template.inspect);
         let needed = mounts::of_places(&all, &template.places);
         if needed.is_empty() {
@@ -149,20 +149,20 @@ impl DockerNode {
         }
         let program = self.program().await.map_err(|why| self.unexpected(why))?;
         let mounts = mounts::requests(&all, &needed, &template.places);
-        Ok(Some(self.hands_with(&template.inspect, program, mounts)))
+        Ok(Some(self.runner_with(&template.inspect, program, mounts)))
     }
 
-    pub(super) fn hands_with(
+    pub(super) fn runner_with(
         &self,
         inspect: &Value,
         program: Vec<u8>,
         mounts: Vec<Value>,
-    ) -> DockerHands<'_> {
+    ) -> DockerRunner<'_> {
         let environment = inspect["Config"]["Env"].as_array().into_iter().flatten();
         let path = environment
             .filter_map(Value::as_str)
             .find_map(|pair| pair.strip_prefix("PATH="));
-        DockerHands {
+        DockerRunner {
             engine: &self.engine,
             sessions: &self.sessions,
             place: self.name(),

@@ -79,8 +79,8 @@ impl DockerNode {
             return Ok(());
         }
         let program = self.program().await.map_err(|why| self.unexpected(why))?;
-        let hands = self.hands_with(&template.inspect, program, vec![mount.clone()]);
-        data::replace_settings_file(&hands, path, &text, stamp).await?;
+        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        data::replace_settings_file(&runner, path, &text, stamp).await?;
         Ok(())
     }
 }

@@ -5,22 +5,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::kubernetes_selection;
 use cluster::etcd::Endpoint;
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{patiently, remove_ended};
-use diagnosis::model::{AlarmKind, Distribution, NodeObservation, RefusalId};
+use diagnosis::model::{AlarmKind, Distribution, NodeObservation, ProcessKind, RefusalId, Via};
 use diagnosis::rules::Commands;
-use futures_util::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
 
+use super::machine_watch::MachinePod;
 use super::manifest::Manifest;
+use super::names;
 use super::node::StaticPodNode;
-use super::pod_hands::PodHands;
 use super::pod_watch::MirrorPod;
-use super::{local, names, pod_hands};
+use crate::node::transport::MachineRunner;
+use crate::node::transport::pod::{self, PodRunner};
 use crate::node::{MemberManager, NodeError, NodeKind, Opening};
 use crate::patience::Patience;
 use crate::refusals::Refusal;
@@ -30,13 +32,18 @@ const NAMESPACE: &str = "kube-system";
 /// How long a kubelet that has just been started may say that its node is not ready yet.
 const JUST_STARTED_SECONDS: u32 = 15;
 
-/// Members in static pods that kubeadm made, through the Kubernetes API.
+/// Members in static pods that kubeadm made.
 pub struct StaticPod;
 
+#[async_trait(?Send)]
 impl NodeKind for StaticPod {
     fn is_for(&self, opening: &Opening<'_>) -> bool {
-        if local::is_meant(opening) {
+        if on_machine(opening).is_some() {
             return true;
+        }
+        // A user who chose ssh has not agreed to a privileged pod.
+        if opening.observation.access.via == Via::Ssh {
+            return false;
         }
         let kubernetes = opening.observation.kubernetes.as_ref();
         let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
@@ -48,30 +55,56 @@ impl NodeKind for StaticPod {
             && node_of(opening).is_some()
     }
 
-    fn open<'a>(
-        &'a self,
-        opening: &'a Opening<'a>,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn MemberManager>, ShownError>> {
-        Box::pin(async move {
-            if local::is_meant(opening) {
-                return Ok(Box::new(local::open(opening)?) as Box<dyn MemberManager>);
-            }
-            let node =
-                node_of(opening).ok_or_else(|| ShownError::failed("there is no node to open"))?;
-            let target = KubeTarget::load(&kubernetes_selection(opening.settings)).await?;
-            let seen = opening.observation.kubernetes.as_ref();
-            if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
-                // Two sites may have all names and addresses in common.
-                return Err(ShownError::failed(format!(
+    async fn open(&self, opening: &Opening<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
+        if let Some(node) = on_machine(opening) {
+            return Ok(Box::new(node));
+        }
+        let node =
+            node_of(opening).ok_or_else(|| ShownError::failed("there is no node to open"))?;
+        let target = KubeTarget::load(&kubernetes_selection(opening.settings)).await?;
+        let seen = opening.observation.kubernetes.as_ref();
+        if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
+            // Two sites may have all names and addresses in common.
+            return Err(ShownError::failed(format!(
                     "the members were looked at by way of {}, and the kubeconfig leads to {} now",
                     seen.server, target.server
                 ))
                 .hinted("somebody has changed its current context: name the one that you mean with `--context`"));
-            }
-            let opened = open(opening, node, Arc::new(target)).await?;
-            Ok(Box::new(opened) as Box<dyn MemberManager>)
-        })
+        }
+        let opened = open(opening, node, Arc::new(target)).await?;
+        Ok(Box::new(opened) as Box<dyn MemberManager>)
     }
+}
+
+/// The target's static pod, if its node is this machine or was reached over ssh.
+fn on_machine(opening: &Opening<'_>) -> Option<StaticPodNode> {
+    let node = opening.discovered_node()?;
+    let (machine, installation) = (node.machine.ok()?, node.installation?);
+    let is_plain_container = opening.process.is_some_and(|process| {
+        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+    });
+    let own_urls = installation.config.get("initial-advertise-peer-urls")?;
+    let urls = &opening.target.peer_urls;
+    let is_target = urls.is_empty()
+        || own_urls
+            .split(',')
+            .any(|own| urls.iter().any(|url| url == own.trim()));
+    if installation.distribution != Some(Distribution::Kubeadm) || is_plain_container || !is_target
+    {
+        return None;
+    }
+    let member = installation
+        .config
+        .get("name")
+        .unwrap_or_default()
+        .to_owned();
+    let name = format!("{member} ({})", machine.name());
+    let runner = Box::new(MachineRunner {
+        place: format!("static pod \"etcd\" on node {name}"),
+        machine: Arc::clone(&machine),
+    });
+    let watch = Box::new(MachinePod { machine, member });
+    Some(StaticPodNode::new(&name, runner, watch, opening.aside_dir))
 }
 
 /// The Node object of the target: by what its pod says, by its name, or by its peer address; the
@@ -146,10 +179,14 @@ async fn open(
     let status = ready_node(opening, node, &target).await?;
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
-    let program = opening.helper.program(&architecture).map_err(|why| {
-        ShownError::refused(why)
-            .hinted("give one for that architecture with `--helper-binary FILE`")
-    })?;
+    let program = opening
+        .settings
+        .helper
+        .program(&architecture)
+        .map_err(|why| {
+            ShownError::refused(why)
+                .hinted("give one for that architecture with `--helper-binary FILE`")
+        })?;
     // What killed runs have left; the next run tries again where this one may not.
     let _ = remove_ended(&target, NAMESPACE).await;
     let seen = opening.observation.kubernetes.as_ref();
@@ -184,11 +221,11 @@ async fn open(
         })?;
     let mut folders = BTreeSet::from([names::ABOVE.to_owned()]);
     if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
-        pod_hands::add(&mut folders, &on_node.folders);
+        pod::add(&mut folders, &on_node.folders);
     }
     let aside_dir: Vec<String> = opening.aside_dir.map(str::to_owned).into_iter().collect();
-    pod_hands::add(&mut folders, &aside_dir);
-    let hands = PodHands {
+    pod::add(&mut folders, &aside_dir);
+    let runner = PodRunner {
         place: format!("static pod \"etcd\" on node {}", node.name),
         node: node.name.clone(),
         run: opening.run.to_owned(),
@@ -200,7 +237,7 @@ async fn open(
     };
     Ok(StaticPodNode::new(
         &node.name,
-        Box::new(hands),
+        Box::new(runner),
         Box::new(watch),
         opening.aside_dir,
     ))

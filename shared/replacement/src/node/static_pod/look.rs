@@ -24,7 +24,7 @@ const LOG_LINES: u32 = 60;
 
 /// Looking; nothing is changed but a probe file that comes and goes.
 impl StaticPodNode {
-    pub(super) async fn look(&self) -> Result<NodeView, NodeError> {
+    pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
         let pod = self.watch.look().await?;
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
@@ -101,7 +101,7 @@ impl StaticPodNode {
         if let Some(seen) = &self.cache.borrow().data {
             return Ok(seen.clone());
         }
-        let seen = data::look(self.hands.as_ref(), places).await?;
+        let seen = data::look(self.runner.as_ref(), places).await?;
         self.cache.borrow_mut().data = Some(seen.clone());
         Ok(seen)
     }
@@ -117,17 +117,19 @@ impl StaticPodNode {
             return known;
         }
         // The helper may run in another image, which would tell its own.
-        let helpers = self.hands.image();
+        let helpers = self.runner.image();
         let is_own = helpers.is_none_or(|image| template.image() == Some(image));
         let told = if is_own {
-            data::etcd_version(self.hands.as_ref(), &template.program()).await
+            data::etcd_version(self.runner.as_ref(), &template.program()).await
         } else {
             None
         };
-        let version = told
-            .or_else(|| data::logged_version(&self.watch.version_lines()))
-            // Its first lines may have been rotated away.
-            .or_else(|| data::tagged_version(template.image()?));
+        let logged = match told {
+            Some(_) => told,
+            None => data::logged_version(&self.watch.version_lines().await),
+        };
+        // Its first lines may have been rotated away.
+        let version = logged.or_else(|| data::tagged_version(template.image()?));
         // A pod that was made a moment ago may not have said it yet.
         self.cache.borrow_mut().version = version.map(Some);
         version

@@ -9,7 +9,7 @@ use super::pod_watch::PodWatch;
 use super::seen::{self, Manifests};
 use crate::node::NodeError;
 use crate::node::data::{AsideDir, Seen};
-use crate::node::hands::HelperHands;
+use crate::node::transport::HelperRunner;
 use crate::refusals::Refusal;
 
 /// One member in a static pod of one node.
@@ -17,7 +17,7 @@ pub struct StaticPodNode {
     /// The node.
     pub(super) node: String,
     /// How the node's files are reached.
-    pub(super) hands: Box<dyn HelperHands>,
+    pub(super) runner: Box<dyn HelperRunner>,
     /// Who sees the pod.
     pub(super) watch: Box<dyn PodWatch>,
     /// The folder of `--aside-dir`.
@@ -38,13 +38,13 @@ impl StaticPodNode {
     /// The static pod of etcd on `node`.
     pub fn new(
         node: &str,
-        hands: Box<dyn HelperHands>,
+        runner: Box<dyn HelperRunner>,
         watch: Box<dyn PodWatch>,
         aside_dir: Option<&str>,
     ) -> Self {
         Self {
             node: node.to_owned(),
-            hands,
+            runner,
             watch,
             aside_dir: aside_dir.map(str::to_owned),
             cache: RefCell::default(),
@@ -73,7 +73,7 @@ impl StaticPodNode {
     }
 
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
-        seen::read(self.hands.as_ref()).await
+        seen::read(self.runner.as_ref()).await
     }
 
     /// Where the files of `manifest` are, with their folders at hand.
@@ -84,7 +84,7 @@ impl StaticPodNode {
 
     /// Brings the folders within reach, that of `--aside-dir` among them.
     pub(super) async fn bring(&self, mut on_node: OnNode) -> Result<OnNode, NodeError> {
-        let real = self.hands.real_path(&on_node.places.data_dir);
+        let real = self.runner.real_path(&on_node.places.data_dir).await?;
         on_node.places.move_data_dir(real);
         if let Some(folder) = &self.aside_dir {
             on_node.folders.push(folder.clone());
@@ -94,7 +94,7 @@ impl StaticPodNode {
                 origin: on_node.places.data_dir.clone(),
             });
         }
-        self.hands.bring(&on_node.folders).await?;
+        self.runner.mount(&on_node.folders).await?;
         Ok(on_node)
     }
 

@@ -4,12 +4,12 @@ use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::kubernetes::helper_pod::{patiently, remove_of_run};
 use cluster::kubernetes::pods::{Execution, log_with_previous};
 use cluster::kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 use diagnosis::model::NodeObservation;
-use futures_util::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 
@@ -20,26 +20,25 @@ use crate::node_view::Obstacle;
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Who sees the pod: what it does now, and its log.
+#[async_trait(?Send)]
 pub trait PodWatch {
     /// The pod as it is now; `None` where there is none.
-    fn look(&self) -> LocalBoxFuture<'_, Result<Option<EtcdPod>, NodeError>>;
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError>;
 
     /// The end of its log, the life before included.
-    fn log(&self, lines: u32) -> LocalBoxFuture<'_, Result<Vec<String>, NodeError>>;
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
 
     /// What forbids the work, by who has to act on the node and what that needs.
-    fn obstacle<'a>(&'a self, there: &'a ApiServers) -> LocalBoxFuture<'a, Option<Obstacle>>;
+    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle>;
 
     /// From now on the work is that of another run: one that is taken over.
     fn work_for(&self, _: &str) {}
 
     /// Takes away what earlier lives of the run, which is over, have left beside the node's files.
-    fn tidy(&self) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
+    async fn tidy(&self) {}
 
     /// Lines among which etcd says its version, where its image cannot be asked.
-    fn version_lines(&self) -> Vec<String> {
+    async fn version_lines(&self) -> Vec<String> {
         Vec::new()
     }
 }
@@ -73,50 +72,43 @@ impl MirrorPod {
     }
 }
 
+#[async_trait(?Send)]
 impl PodWatch for MirrorPod {
-    fn look(&self) -> LocalBoxFuture<'_, Result<Option<EtcdPod>, NodeError>> {
-        Box::pin(async move {
-            let found = self.get().await.map_err(failed)?;
-            Ok(found.as_ref().and_then(etcd_pod))
-        })
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+        let found = self.get().await.map_err(failed)?;
+        Ok(found.as_ref().and_then(etcd_pod))
     }
 
-    fn log(&self, lines: u32) -> LocalBoxFuture<'_, Result<Vec<String>, NodeError>> {
-        Box::pin(async move {
-            let Some(pod) = self.look().await? else {
-                return Ok(Vec::new());
-            };
-            let at = Execution {
-                namespace: &pod.namespace,
-                pod: &pod.name,
-                container: &pod.container,
-            };
-            let log = log_with_previous(&self.target, &at, lines, DEADLINE).await;
-            log.map_err(failed)
-        })
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        let Some(pod) = self.look().await? else {
+            return Ok(Vec::new());
+        };
+        let at = Execution {
+            namespace: &pod.namespace,
+            pod: &pod.name,
+            container: &pod.container,
+        };
+        let log = log_with_previous(&self.target, &at, lines, DEADLINE).await;
+        log.map_err(failed)
     }
 
-    fn obstacle<'a>(&'a self, there: &'a ApiServers) -> LocalBoxFuture<'a, Option<Obstacle>> {
-        Box::pin(async move {
-            if let Some(known) = self.obstacle.get() {
-                return known.clone();
-            }
-            let server = &self.target.server;
-            let found = own_api_server::obstacle(server, &self.node, &self.nodes, there).await;
-            self.obstacle.get_or_init(|| found).clone()
-        })
+    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle> {
+        if let Some(known) = self.obstacle.get() {
+            return known.clone();
+        }
+        let server = &self.target.server;
+        let found = own_api_server::obstacle(server, &self.node, &self.nodes, there).await;
+        self.obstacle.get_or_init(|| found).clone()
     }
 
     fn work_for(&self, run: &str) {
         self.run.replace(run.to_owned());
     }
 
-    fn tidy(&self) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            let run = self.run.borrow().clone();
-            // They end by themselves, and the next run removes them then.
-            let _ = remove_of_run(&self.target, &self.namespace, &run).await;
-        })
+    async fn tidy(&self) {
+        let run = self.run.borrow().clone();
+        // They end by themselves, and the next run removes them then.
+        let _ = remove_of_run(&self.target, &self.namespace, &run).await;
     }
 }
 

@@ -2,9 +2,10 @@
 
 use base::shell::quote;
 
-use super::{holders, names};
+use super::names;
 use crate::node::NodeStep;
 use crate::node::data::set_aside_by_hand;
+use crate::node::transport::holders;
 
 /// A script that writes a manifest by hand: beside the kubelet's folder, then moved in, for a
 /// kubelet reads a file that is being written half.

@@ -5,10 +5,11 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 
 use super::manifest::Manifest;
+use super::names;
 use super::own_api_server::{ApiServers, OwnApiServer, server_in};
-use super::{holders, names};
 use crate::node::NodeError;
-use crate::node::hands::{HelperHands, check};
+use crate::node::transport::holders;
+use crate::node::transport::{HelperRunner, check};
 use crate::node_view::Obstacle;
 
 /// Longer files are no manifests of etcd.
@@ -64,14 +65,14 @@ impl Manifests {
 ///
 /// # Errors
 /// The helper could not be run.
-pub async fn read(hands: &dyn HelperHands) -> Result<Manifests, NodeError> {
+pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let words = [
         &["stat", names::FOLDER][..],
         &["tree", names::FOLDER, "--flat", "--if-there"],
         &["tree", names::KEPT, "--flat", "--if-there"],
         &holders::LOOK,
     ];
-    let lines = check(hands.place(), hands.run(&words.join(&"--"), None).await?)?;
+    let lines = check(runner.place(), runner.run(&words.join(&"--"), None).await?)?;
     let mut found = Manifests {
         is_held: holders::are_there(&lines),
         ..Manifests::default()
@@ -80,13 +81,13 @@ pub async fn read(hands: &dyn HelperHands) -> Result<Manifests, NodeError> {
     for line in &lines {
         match line {
             Outcome::Stat(stat) if stat.kind != Kind::Folder || stat.mount_point == Some(true) => {
-                found.obstacles.push(odd_folder(hands.place(), stat.kind));
+                found.obstacles.push(odd_folder(runner.place(), stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
                     && in_folder(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
             {
-                found.obstacles.push(linked(hands.place(), &stat.path));
+                found.obstacles.push(linked(runner.place(), &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MOST_BYTES => {
                 if in_folder(&stat.path).is_some_and(|name| !name.starts_with('.'))
@@ -103,12 +104,12 @@ pub async fn read(hands: &dyn HelperHands) -> Result<Manifests, NodeError> {
     }
     found.kept.sort();
     wanted.extend([names::KUBELET, names::HOSTS].map(str::to_owned));
-    let texts = texts(hands, &wanted).await?;
-    interpret(&mut found, hands.place(), texts);
+    let texts = texts(runner, &wanted).await?;
+    interpret(&mut found, runner.place(), texts);
     if found.current().is_none()
         && let Some(last) = found.kept.last()
     {
-        let texts = self::texts(hands, std::slice::from_ref(last)).await?;
+        let texts = self::texts(runner, std::slice::from_ref(last)).await?;
         let text = texts.first().map(|(_, text)| text.as_str());
         found.last_kept = text.and_then(Manifest::parse);
     }
@@ -122,14 +123,17 @@ fn in_folder(path: &str) -> Option<&str> {
 
 /// The content of files; what goes away meanwhile is left out.
 async fn texts(
-    hands: &dyn HelperHands,
+    runner: &dyn HelperRunner,
     paths: &[String],
 ) -> Result<Vec<(String, String)>, NodeError> {
     let commands: Vec<Vec<&str>> = paths
         .iter()
         .map(|path| vec!["read", path, "--if-there"])
         .collect();
-    let lines = check(hands.place(), hands.run(&commands.join(&"--"), None).await?)?;
+    let lines = check(
+        runner.place(),
+        runner.run(&commands.join(&"--"), None).await?,
+    )?;
     Ok(paths
         .iter()
         .filter_map(|path| {

@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use cluster::kubernetes::EtcdPod;
-use futures_util::future::LocalBoxFuture;
 use node_helper::Outcome;
 
 use super::names;
 use super::node::StaticPodNode;
 use super::own_api_server::ApiServers;
 use super::pod_watch::PodWatch;
-use crate::node::hands::HelperHands;
+use crate::node::transport::{HelperRunner, holders};
 use crate::node::words::is_new;
-use crate::node::{NewStart, NodeError};
+use crate::node::{MemberManager as _, NewStart, NodeError, Saved};
 use crate::node_view::Obstacle;
 
 const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
@@ -126,12 +126,12 @@ impl Disk {
 }
 
 /// Somebody who works there and dies after so many effects.
-struct Hands {
+struct TestRunner {
     disk: Rc<Disk>,
     left: Cell<usize>,
 }
 
-impl Hands {
+impl TestRunner {
     fn dies(&self, command: &[&str]) -> bool {
         let changes = ["mkdir", "rename", "write"].contains(&command[0]);
         if !changes && !command.contains(&"--end") {
@@ -143,80 +143,78 @@ impl Hands {
     }
 }
 
-impl HelperHands for Hands {
+#[async_trait(?Send)]
+impl HelperRunner for TestRunner {
     fn place(&self) -> &str {
         "here"
     }
 
-    fn run<'a>(
-        &'a self,
-        words: &'a [&'a str],
-        content: Option<&'a [u8]>,
-    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
-        Box::pin(async move {
-            if let Some(bytes) = content {
-                self.disk.put(CONTENT, std::str::from_utf8(bytes).unwrap());
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        if let Some(bytes) = content {
+            self.disk.put(CONTENT, std::str::from_utf8(bytes).unwrap());
+        }
+        let mut said = String::new();
+        for command in words.split(|word| *word == "--") {
+            if self.dies(command) {
+                return Err(NodeError::Stopped);
             }
-            let mut said = String::new();
-            for command in words.split(|word| *word == "--") {
-                if self.dies(command) {
-                    return Err(NodeError::Stopped);
-                }
-                let lines = self.disk.run(command);
-                said.push_str(&format!("{lines}\n"));
-                if lines.contains("\"ok\":false") {
-                    break;
-                }
+            let lines = self.disk.run(command);
+            said.push_str(&format!("{lines}\n"));
+            if lines.contains("\"ok\":false") {
+                break;
             }
-            Ok(node_helper::parse(&said).unwrap())
-        })
+        }
+        Ok(node_helper::parse(&said).unwrap())
     }
 
     fn content_path(&self) -> &str {
         CONTENT
     }
 
-    fn program_version<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<String, NodeError>> {
-        Box::pin(async { Ok(String::new()) })
+    async fn program_version(&self, _: &str) -> Result<String, NodeError> {
+        Ok(String::new())
     }
 
-    fn start_holder<'a>(
-        &'a self,
-        words: &'a [&'a str],
-    ) -> LocalBoxFuture<'a, Result<Vec<Outcome>, NodeError>> {
-        Box::pin(async move {
-            let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
-            let said = node_helper::parse(&self.disk.run(&test)).unwrap();
-            if matches!(said[..], [Outcome::Lock { .. }]) {
-                self.disk.is_held.set(true);
-            }
-            Ok(said)
-        })
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
+        let said = node_helper::parse(&self.disk.run(&test)).unwrap();
+        if matches!(said[..], [Outcome::Lock { .. }]) {
+            self.disk.is_held.set(true);
+        }
+        Ok(said)
     }
 
-    fn holder_runs(&self) -> LocalBoxFuture<'_, Result<bool, NodeError>> {
-        Box::pin(super::holders::run(self))
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        holders::run(self).await
     }
 
-    fn end_holder(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(super::holders::end(self))
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        holders::end(self).await
     }
 }
 
 /// A kubelet that is done at once.
 struct Quick;
 
+#[async_trait(?Send)]
 impl PodWatch for Quick {
-    fn look(&self) -> LocalBoxFuture<'_, Result<Option<EtcdPod>, NodeError>> {
-        Box::pin(async { Ok(None) })
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+        Ok(None)
     }
 
-    fn log(&self, _: u32) -> LocalBoxFuture<'_, Result<Vec<String>, NodeError>> {
-        Box::pin(async { Ok(Vec::new()) })
+    async fn log(&self, _: u32) -> Result<Vec<String>, NodeError> {
+        Ok(Vec::new())
     }
 
-    fn obstacle<'a>(&'a self, _: &'a ApiServers) -> LocalBoxFuture<'a, Option<Obstacle>> {
-        Box::pin(async { None })
+    async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
+        None
+    }
+}
+
+fn saved() -> Saved {
+    Saved {
+        name: names::FILE.to_owned(),
+        ..Saved::default()
     }
 }
 
@@ -225,11 +223,11 @@ fn manifest() -> String {
 }
 
 fn node(disk: &Rc<Disk>, effects: usize) -> StaticPodNode {
-    let hands = Hands {
+    let runner = TestRunner {
         disk: Rc::clone(disk),
         left: Cell::new(effects),
     };
-    StaticPodNode::new("n1", Box::new(hands), Box::new(Quick), None)
+    StaticPodNode::new("n1", Box::new(runner), Box::new(Quick), None)
 }
 
 fn new_start() -> NewStart {
@@ -248,10 +246,10 @@ async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
         return Ok(());
     }
     if !seen.is_held && seen.staged.is_none() {
-        node.bring_down().await?;
+        node.stop().await?;
     }
-    node.stage(&new, STAMP).await?;
-    node.move_in(names::FILE).await
+    node.write_start(&new, STAMP).await?;
+    node.start(&saved()).await
 }
 
 #[tokio::test]
@@ -285,7 +283,7 @@ async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
     disk.put(DATABASE, "data");
     disk.is_held.set(true);
     let began = Instant::now();
-    node(&disk, usize::MAX).bring_down().await.unwrap();
+    node(&disk, usize::MAX).stop().await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(10));
     assert!(disk.is_held.get());
 }
@@ -295,10 +293,10 @@ async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
 async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     let disk = Disk::new();
     let node = node(&disk, usize::MAX);
-    node.bring_down().await.unwrap();
-    node.stage(&new_start(), STAMP).await.unwrap();
+    node.stop().await.unwrap();
+    node.write_start(&new_start(), STAMP).await.unwrap();
     disk.put(&manifest(), OLD);
-    let refused = node.move_in(names::FILE).await.unwrap_err();
+    let refused = node.start(&saved()).await.unwrap_err();
     assert!(refused.to_string().contains("somebody has put a manifest"));
     assert_eq!(disk.files.borrow()[&manifest()], OLD);
 }

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The two access methods that work on the nodes themselves: `--via local` and `--ssh`.
+
+use std::sync::Arc;
+
+use base::error::ShownError;
+use diagnosis::model::{Distribution, ProcessObservation, Via};
+use net::TlsMaterial;
+use tokio::sync::mpsc;
+
+use super::{KnownNodes, LOGIN, Opener, Processes};
+use crate::access::found::{Access, Arrival};
+use crate::access::nodes::{DiscoveredNode, names_in};
+use crate::access::settings::{Origin, Settings};
+use crate::access::source::endpoints;
+use crate::access::source::machine::{Installation, Search, find_installation, survey};
+use crate::access::source::ssh::{SshDiscovery, client_tls};
+use crate::machine::{self, Machine};
+
+/// The etcd on this machine.
+pub(super) struct LocalEtcd {
+    machine: Arc<dyn Machine>,
+    installation: Installation,
+    pub tls: Result<TlsMaterial, ShownError>,
+}
+
+impl LocalEtcd {
+    pub async fn find(settings: &Settings, search: Search, given: &TlsMaterial) -> Option<Self> {
+        let machine = machine::local(&settings.helper)?;
+        let installation = find_installation(machine.as_ref(), search).await?;
+        Some(Self {
+            tls: installation.tls(machine.as_ref(), given).await,
+            machine,
+            installation,
+        })
+    }
+}
+
+impl Opener {
+    pub(super) async fn local(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
+        let Some(LocalEtcd {
+            machine,
+            installation,
+            tls,
+        }) = local
+        else {
+            let error = match cfg!(target_os = "linux") {
+                true => {
+                    ShownError::unknown("no etcd files or processes were found on this machine")
+                }
+                false => ShownError::usage("`--via local` only works on a Linux node"),
+            };
+            return Err(error.hinted(
+                "run the command on an etcd node, or use `--ssh USER@HOST` or `--endpoints`",
+            ));
+        };
+        let (tls, kubernetes) = (tls?, self.beside());
+        let limit = self.settings.command_timeout;
+        let found = survey(&machine, Some(&installation), &tls, self.asking(&[]), limit).await;
+        let named_engines = self.engines(&mpsc::unbounded_channel().0, &[], &found.endpoints)?;
+        let own = found
+            .processes
+            .into_iter()
+            .map(Arrival::Found)
+            .chain(found.engine_failure);
+        let processes = named_engines.or_else(|| Some(channel_of(own)));
+        let distribution = installation.distribution;
+        let what = distribution.map_or("the etcd process", Distribution::name);
+        let source = format!("{what} on this machine ({})", installation.file);
+        self.settings.nodes.set(vec![DiscoveredNode {
+            machine: Ok(machine),
+            names: names_in(&installation.config),
+            installation: Some(installation),
+            is_from_member_list: false,
+        }]);
+        let mut access = self.finish(
+            Via::Local,
+            source,
+            found.endpoints,
+            tls,
+            processes,
+            kubernetes,
+            None,
+        )?;
+        access.manifest_folders.extend(found.manifest_folder);
+        access.report.distribution = distribution;
+        Ok(access)
+    }
+
+    pub(super) async fn ssh(mut self) -> Result<Access, ShownError> {
+        let settings = Arc::clone(&self.settings);
+        let known = match self.known_nodes(settings.has_ssh_pattern()).await {
+            Err(error) if settings.ssh.iter().any(|ssh| !ssh.is_pattern()) => {
+                self.notes.push(error.message().to_owned());
+                KnownNodes::default()
+            }
+            known => known?,
+        };
+        let discovery = SshDiscovery {
+            settings: &settings,
+            tls: &self.tls,
+            asking: self.asking(&[]),
+            connect_timeout: settings.dial_timeout * LOGIN,
+        };
+        let visits = discovery.run(&known.nodes).await?;
+        let tls = client_tls(&visits, &self.tls)?;
+        let (mut seeds, mut folders, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut hosts, mut distribution) = (Vec::new(), None);
+        for visit in visits {
+            let place = visit.destination.to_string();
+            if let Err(error) = visit.node.machine {
+                arrivals.push(Arrival::Missing { place, error });
+            } else if let Some(found) = visit.survey {
+                if found.endpoints.is_empty() && found.engine_failure.is_none() {
+                    let error = ShownError::unknown(format!("no etcd was found on {place}"))
+                        .hinted("name a node that runs etcd, usually a control-plane node");
+                    arrivals.push(Arrival::Missing { place, error });
+                }
+                hosts.push(visit.destination.host);
+                distribution = distribution.or_else(|| visit.node.installation?.distribution);
+                seeds.extend(found.endpoints);
+                folders.extend(found.manifest_folder);
+                arrivals.extend(
+                    found
+                        .processes
+                        .into_iter()
+                        .map(Arrival::Found)
+                        .chain(found.engine_failure),
+                );
+            }
+        }
+        if settings.endpoints_origin == Origin::Flag && !hosts.is_empty() {
+            seeds = endpoints::seeds(&settings)?;
+        }
+        if seeds.is_empty() {
+            return Err(no_node_error(arrivals));
+        }
+        let what = distribution.map_or("etcd", Distribution::name);
+        let source = format!("{what} on {} over ssh", hosts.join(", "));
+        let processes = Some(channel_of(arrivals));
+        let mut access = self.finish(
+            Via::Ssh,
+            source,
+            seeds,
+            tls,
+            processes,
+            known.kubernetes,
+            known.cached,
+        )?;
+        access.streams = Some(Arc::new(settings.nodes.clone()));
+        access.manifest_folders = folders;
+        access.report.distribution = distribution;
+        Ok(access)
+    }
+}
+
+/// The first node's error with its next step, followed by the other nodes' messages.
+fn no_node_error(arrivals: Vec<Arrival<ProcessObservation>>) -> ShownError {
+    let errors = arrivals.into_iter().filter_map(|arrival| match arrival {
+        Arrival::Missing { error, .. } => Some(error),
+        Arrival::Found(_) => None,
+    });
+    errors
+        .reduce(|first, other| first.hinted(format!("also, {}", other.message())))
+        .unwrap_or_else(|| {
+            ShownError::usage("no etcd node is known to log in to")
+                .hinted("name one with `--ssh USER@HOST`")
+        })
+}
+
+fn channel_of(arrivals: impl IntoIterator<Item = Arrival<ProcessObservation>>) -> Processes {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    for arrival in arrivals {
+        let _ = sender.send(arrival);
+    }
+    receiver
+}

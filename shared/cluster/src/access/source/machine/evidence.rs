@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state and log of a machine's etcd, without the help of a container engine or an API server.
+
+use std::time::Duration;
+
+use diagnosis::model::{
+    Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
+};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::installation::Installation;
+use super::logs::{file_tail, journal_tail, pod_logs};
+use super::process::{RunningServer, running_servers};
+use crate::access::container::{may_be_etcd, process_from_inspect};
+use crate::access::one_cluster::may_be_one_cluster;
+use crate::machine::Machine;
+
+const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
+
+/// The processes of this installation, running or not. Those of other clusters are left out.
+pub async fn processes(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Vec<ProcessObservation> {
+    let is_own = |config: &EtcdConfig| may_be_one_cluster(&installation.config, config);
+    let (running, ids, pod_logs) = tokio::join!(
+        running_servers(machine),
+        machine.list(DOCKER_CONTAINERS),
+        pod_logs(machine)
+    );
+    let (mut running, ids) = (running.unwrap_or_default(), ids.unwrap_or_default());
+    running.retain(|server| is_own(&server.config));
+
+    let containers = join_all(ids.iter().map(|id| container(machine, id, &running))).await;
+    let mut found: Vec<_> = containers.into_iter().flatten().collect();
+    found.retain(|container| is_own(&container.config));
+    if !found.is_empty() {
+        return found;
+    }
+
+    let is_static_pod = installation.manifest_directory().is_some()
+        || installation.distribution == Some(Distribution::Rke2);
+    if is_static_pod && let Some(log) = pod_logs.last() {
+        let waiting = (
+            ProcessState::Restarting,
+            "Not running; the kubelet restarts it".to_owned(),
+        );
+        let state = running.first().map_or(waiting, state_of);
+        let tail = file_tail(machine, &log.path).await;
+        return vec![ProcessObservation {
+            kind: ProcessKind::Pod,
+            restart_count: Some(log.restarts),
+            ..process(machine, &log.pod, state, &installation.config, tail)
+        }];
+    }
+
+    for server in &running {
+        let own_unit = server.unit.as_deref().map(|unit| [unit]);
+        let units = own_unit.as_ref().map_or(units(installation), |unit| unit);
+        let (unit, log) = journal(machine, units).await.unzip();
+        found.push(ProcessObservation {
+            id: Some(server.pid.to_string()),
+            ..process(
+                machine,
+                unit.unwrap_or("etcd"),
+                state_of(server),
+                &server.config,
+                log,
+            )
+        });
+    }
+    // It is down, about to be restarted, or embedded in another program such as k3s.
+    if running.is_empty()
+        && let Some((unit, log)) = journal(machine, units(installation)).await
+    {
+        let state = (
+            ProcessState::Unknown,
+            format!("No separate etcd process; unit {unit}"),
+        );
+        found.push(process(
+            machine,
+            unit,
+            state,
+            &installation.config,
+            Some(log),
+        ));
+    }
+    found
+}
+
+fn units(installation: &Installation) -> &'static [&'static str] {
+    match installation.distribution {
+        Some(Distribution::Kubeadm) => &[],
+        Some(Distribution::Rke2) => &["rke2-server"],
+        Some(Distribution::K3s) => &["k3s"],
+        Some(Distribution::K0s) => &["k0scontroller"],
+        Some(Distribution::Canonical) => &["snap.k8s.etcd"],
+        _ => &["etcd", "etcd-member"],
+    }
+}
+
+async fn journal<'a>(machine: &dyn Machine, units: &[&'a str]) -> Option<(&'a str, LogTail)> {
+    for unit in units {
+        if let Some(log) = journal_tail(machine, unit).await {
+            return Some((unit, log));
+        }
+    }
+    None
+}
+
+/// An etcd container as Docker last stored it (moby, container/container.go). Whether it still
+/// runs is taken from the process list.
+async fn container(
+    machine: &dyn Machine,
+    id: &str,
+    running: &[RunningServer],
+) -> Option<ProcessObservation> {
+    let directory = format!("{DOCKER_CONTAINERS}/{id}");
+    let text = machine
+        .read_text(&format!("{directory}/config.v2.json"))
+        .await;
+    let mut stored: Value = serde_json::from_str(&text.ok()?).ok()?;
+    let mut command = vec![stored["Path"].as_str().unwrap_or_default()];
+    command.extend(stored["Args"].as_array()?.iter().filter_map(Value::as_str));
+    let listed = json!({
+        "Names": [stored["Name"]],
+        "Labels": stored["Config"]["Labels"],
+        "Image": stored["Config"]["Image"],
+        "Command": command.join(" "),
+    });
+    if !may_be_etcd(&listed) {
+        return None;
+    }
+    let state = stored.get_mut("State").filter(|state| state.is_object())?;
+    let has_started = state["StartedAt"]
+        .as_str()
+        .is_some_and(|at| !at.starts_with("0001-"));
+    let status = ["Restarting", "Paused", "Running"]
+        .into_iter()
+        .find(|flag| state[flag] == true)
+        .unwrap_or(if has_started { "Exited" } else { "Created" });
+    state["Status"] = json!(status.to_lowercase());
+
+    let mut container = process_from_inspect(&stored, machine.name());
+    container.id = Some(id.to_owned());
+    container.log = probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
+    let name = container.config.get("name");
+    if let Some(server) = running
+        .iter()
+        .find(|server| server.config.get("name") == name)
+    {
+        (container.state, container.state_text) = state_of(server);
+    } else if container.state == ProcessState::Running {
+        container.state = ProcessState::Exited;
+        container.state_text = "Not running, and Docker is not responding".to_owned();
+    }
+    Some(container)
+}
+
+fn process(
+    machine: &dyn Machine,
+    name: &str,
+    (state, state_text): (ProcessState, String),
+    config: &EtcdConfig,
+    log: Option<LogTail>,
+) -> ProcessObservation {
+    ProcessObservation {
+        kind: ProcessKind::LocalProcess,
+        name: name.to_owned(),
+        id: None,
+        seen_on: machine.name().to_owned(),
+        node: None,
+        image: None,
+        state,
+        state_text,
+        exit_code: None,
+        oom_killed: false,
+        restart_count: None,
+        started_at: None,
+        finished_at: None,
+        error: None,
+        restart_policy: None,
+        config: config.clone(),
+        log: probe(log),
+        pod: None,
+    }
+}
+
+fn state_of(server: &RunningServer) -> (ProcessState, String) {
+    match server.is_suspended {
+        true => (ProcessState::Paused, "Stopped by a signal".to_owned()),
+        false => (
+            ProcessState::Running,
+            format!("Running (pid {})", server.pid),
+        ),
+    }
+}
+
+fn probe(log: Option<LogTail>) -> Probe<LogTail> {
+    log.map_or(Probe::NotTried, |log| Probe::answered(log, Duration::ZERO))
+}

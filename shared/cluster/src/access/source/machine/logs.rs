@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! etcd's log, wherever the kubelet, Docker or journald keeps it.
+
+use std::time::Duration;
+
+use diagnosis::model::LogTail;
+use jiff::Timestamp;
+
+use crate::machine::Machine;
+
+/// Enough for several runs of a crash loop.
+const TAIL_BYTES: u64 = 256 << 10;
+/// On a failing disk, journalctl may never finish.
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The log of one run of etcd's container in a static pod.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PodLog {
+    /// `namespace/name`.
+    pub pod: String,
+    /// The number of runs before this one.
+    pub restarts: u64,
+    pub path: String,
+    pub modified: Timestamp,
+}
+
+/// The logs of the etcd pod that wrote last, oldest first. The kubelet names them
+/// `NAMESPACE_POD_UID/CONTAINER/RUN.log` (kubernetes, pkg/kubelet/kuberuntime/helpers.go).
+pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
+    let mut pods = Vec::new();
+    for name in machine.list("/var/log/pods").await.unwrap_or_default() {
+        // Hosted control planes and the events cluster have etcd pods too.
+        let pod = name
+            .strip_prefix("kube-system_")
+            .and_then(|rest| rest.rsplit_once('_'));
+        let Some((pod, _)) =
+            pod.filter(|(pod, _)| pod.contains("etcd") && !pod.starts_with("etcd-events"))
+        else {
+            continue;
+        };
+        let directory = format!("/var/log/pods/{name}/etcd");
+        let mut logs = Vec::new();
+        for file in machine.list(&directory).await.unwrap_or_default() {
+            let path = format!("{directory}/{file}");
+            if let Some(Ok(restarts)) = file.strip_suffix(".log").map(str::parse)
+                && let Ok(metadata) = machine.metadata(&path).await
+            {
+                let (pod, modified) = (format!("kube-system/{pod}"), metadata.modified());
+                logs.push(PodLog {
+                    pod,
+                    restarts,
+                    path,
+                    modified,
+                });
+            }
+        }
+        logs.sort_by_key(|log| log.restarts);
+        pods.push(logs);
+    }
+    let last_write = |logs: &Vec<PodLog>| logs.iter().map(|log| log.modified).max();
+    pods.into_iter().max_by_key(last_write).unwrap_or_default()
+}
+
+/// The last lines of a file, in the format that the container runtime wrote.
+pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
+    let offset = machine
+        .metadata(path)
+        .await
+        .ok()?
+        .size_bytes
+        .saturating_sub(TAIL_BYTES);
+    let bytes = machine.read_range(path, offset, TAIL_BYTES).await.ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let whole_lines = text.lines().skip(usize::from(offset > 0));
+    Some(LogTail {
+        source: match machine.is_local() {
+            true => path.to_owned(),
+            false => format!("{path} on {}", machine.name()),
+        },
+        lines: whole_lines.map(str::to_owned).collect(),
+    })
+}
+
+/// The last lines of a unit's journal, with journald's times: etcd 3.4 omits its own under systemd.
+pub(super) async fn journal_tail(machine: &dyn Machine, unit: &str) -> Option<LogTail> {
+    // sd_booted(3).
+    machine.metadata("/run/systemd/system").await.ok()?;
+    let command = [
+        "journalctl",
+        "--no-pager",
+        "--quiet",
+        "--output=short-iso",
+        "--lines=400",
+        "--unit",
+        unit,
+    ];
+    let output = tokio::time::timeout(JOURNAL_TIMEOUT, machine.run(&command));
+    let output = output.await.ok()?.ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    (output.code == Some(0) && !text.is_empty()).then(|| LogTail {
+        source: format!("journalctl --unit {unit} on {}", machine.name()),
+        lines: text.lines().map(str::to_owned).collect(),
+    })
+}

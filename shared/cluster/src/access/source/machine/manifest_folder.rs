@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{EtcdConfig, ManifestFile, ManifestFolder};
+use futures_util::future::join_all;
+
+use crate::kubernetes::{etcd_pod, pod_from_yaml};
+use crate::machine::Machine;
+
+/// etcd's configuration in a static pod manifest.
+pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
+    etcd_pod(&pod_from_yaml(text)?).map(|pod| pod.process.config)
+}
+
+/// What one file of a static pod folder is to the kubelet; nothing where it does not concern etcd
+/// or the kubelet passes it over.
+pub fn parse(name: &str, text: &str) -> Option<ManifestFile> {
+    // k8s pkg/kubelet/config/file_linux.go: every file that does not begin with a dot.
+    if name.starts_with('.') {
+        return None;
+    }
+    if let Some(config) = etcd_config(text) {
+        return Some(ManifestFile {
+            name: name.to_owned(),
+            config: Some(config),
+            problem: None,
+        });
+    }
+    if !name.starts_with("etcd") {
+        return None;
+    }
+    let problem = match serde_saphyr::from_str::<serde_json::Value>(text) {
+        // A backup's pod, say, is nobody's business; kubeadm's own file must be etcd's.
+        Ok(value) if name != "etcd.yaml" && is_pod(&value) => return None,
+        Ok(value) if value.is_null() => "it is empty".to_owned(),
+        Ok(_) => "it is no pod with an etcd container".to_owned(),
+        Err(error) => error
+            .to_string()
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+    };
+    Some(ManifestFile {
+        name: name.to_owned(),
+        config: None,
+        problem: Some(problem),
+    })
+}
+
+fn is_pod(value: &serde_json::Value) -> bool {
+    let containers = value["spec"]["containers"].as_array();
+    value["kind"] == "Pod" && containers.is_some_and(|containers| !containers.is_empty())
+}
+
+/// Reads the kubelet's static pod directory.
+pub(super) async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFolder> {
+    let read = |name: String| async move {
+        let path = format!("{directory}/{name}");
+        machine
+            .metadata(&path)
+            .await
+            .ok()
+            .filter(|metadata| metadata.is_file())?;
+        match machine.read_text(&path).await {
+            Ok(text) => parse(&name, &text),
+            // The kubelet skips it too.
+            Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => None,
+            Err(error) => name.starts_with("etcd").then(|| ManifestFile {
+                name,
+                config: None,
+                problem: Some(error.to_string()),
+            }),
+        }
+    };
+    let files = join_all(machine.list(directory).await.ok()?.into_iter().map(read)).await;
+    Some(ManifestFolder {
+        node: None,
+        path: directory.to_owned(),
+        files: files.into_iter().flatten().collect(),
+    })
+}

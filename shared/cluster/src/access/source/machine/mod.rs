@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds etcd on a machine by its files, processes and logs. `--via local` and `--ssh` share it.
+
+mod distributions;
+mod evidence;
+mod installation;
+pub mod logs;
+pub mod manifest_folder;
+mod process;
+mod survey;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests;
+
+pub use distributions::{Search, find_installation};
+pub use installation::Installation;
+pub use process::running_servers;
+pub use survey::{Survey, survey};

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io;
+
+use diagnosis::model::EtcdConfig;
+use futures_util::future::join_all;
+
+use crate::access::config_file::parse_config_file;
+use crate::access::container::is_proxy;
+use crate::machine::Machine;
+
+/// An etcd server process, in a container or not.
+pub struct RunningServer {
+    pub pid: u32,
+    /// Whether a signal has suspended it.
+    pub is_suspended: bool,
+    pub config: EtcdConfig,
+    /// Its systemd unit, without `.service`.
+    pub unit: Option<String>,
+    pub(super) environment: Vec<String>,
+}
+
+/// The etcd servers among the machine's processes.
+pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
+    let ids = machine.process_ids(&["etcd"]).await?;
+    let servers = join_all(ids.into_iter().map(|pid| server(machine, pid))).await;
+    machine.check_connection()?;
+    Ok(servers.into_iter().flatten().collect())
+}
+
+async fn server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
+    let [stat, cgroup, root] = ["stat", "cgroup", "root"].map(|name| format!("/proc/{pid}/{name}"));
+    let (command, environment, stat, cgroup) = tokio::join!(
+        machine.process_strings(pid, "cmdline"),
+        machine.process_strings(pid, "environ"),
+        machine.read_text(&stat),
+        machine.read_text(&cgroup),
+    );
+    if command.is_empty() || is_proxy(&command.join(" ")) {
+        return None;
+    }
+    let mut config = EtcdConfig::from_command(
+        command.iter().skip(1).map(String::as_str),
+        environment.iter().map(String::as_str),
+    );
+    if let Some(file) = &config.config_file {
+        let base = if file.starts_with('/') {
+            root
+        } else {
+            format!("/proc/{pid}/cwd/")
+        };
+        config = read_config_file(machine, &base, file)
+            .await
+            .unwrap_or(config);
+    }
+    // The state follows the program's name, which can itself contain a parenthesis.
+    let stat = stat.unwrap_or_default();
+    let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
+    Some(RunningServer {
+        pid,
+        is_suspended: state.is_some_and(|state| state.starts_with('T')),
+        unit: unit(&cgroup.unwrap_or_default()),
+        config,
+        environment,
+    })
+}
+
+/// Reads etcd's `--config-file`, whose path is relative to `root`.
+pub(super) async fn read_config_file(
+    machine: &dyn Machine,
+    root: &str,
+    path: &str,
+) -> Option<EtcdConfig> {
+    parse_config_file(
+        path,
+        &machine.read_text(&format!("{root}{path}")).await.ok()?,
+    )
+}
+
+/// systemd names a cgroup after its unit. A cgroup below that one belongs to a container.
+pub(super) fn unit(cgroups: &str) -> Option<String> {
+    let mut names = cgroups.lines().filter_map(|line| line.rsplit('/').next());
+    names.find_map(|name| Some(name.strip_suffix(".service")?.to_owned()))
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use diagnosis::model::{ManifestFolder, ProcessKind, ProcessObservation};
+use net::TlsMaterial;
+use tokio::sync::mpsc;
+
+use super::installation::Installation;
+use super::{evidence, manifest_folder};
+use crate::access::found::Arrival;
+use crate::access::source::docker::{self, Asking, EngineTarget, endpoints_of};
+use crate::etcd::Endpoint;
+use crate::machine::Machine;
+
+/// Everything that one machine shows of etcd.
+pub struct Survey {
+    /// The given certificates, completed from the machine.
+    pub tls: Result<TlsMaterial, ShownError>,
+    pub endpoints: Vec<Endpoint>,
+    pub processes: Vec<ProcessObservation>,
+    /// Why the Docker engine showed no container, where that matters.
+    pub engine_failure: Option<Arrival<ProcessObservation>>,
+    pub manifest_folder: Option<ManifestFolder>,
+}
+
+/// Asks the machine's Docker engine, and reads files and processes if that shows no etcd.
+pub async fn survey(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    given: &TlsMaterial,
+    mut asking: Asking,
+    call_timeout: Duration,
+) -> Survey {
+    let configured = installation
+        .map(Installation::endpoints)
+        .unwrap_or_default();
+    asking.ports = configured.iter().map(|endpoint| endpoint.port).collect();
+    asking.read_certificates &= installation.is_none();
+    let (engine, tls, manifest_folder) = tokio::join!(
+        machine.docker_engine(),
+        async { Some(installation?.tls(machine.as_ref(), given).await) },
+        async {
+            manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
+        },
+    );
+    let target = engine.map(|engine| EngineTarget {
+        node: None,
+        engine: engine.with_deadline(call_timeout),
+    });
+    let ((looks, mut first_looks), (sender, mut arrivals)) =
+        (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+    docker::spawn(target.into_iter().collect(), &asking, &looks, &sender);
+    drop((looks, sender));
+    let (_, container_tls) = docker::first(&mut first_looks).await;
+    let (mut processes, mut engine_failure) = (Vec::new(), None);
+    while let Some(arrival) = arrivals.recv().await {
+        match arrival {
+            Arrival::Found(process) => processes.push(process),
+            missing => engine_failure = Some(missing),
+        }
+    }
+    if processes.is_empty()
+        && let Some(installation) = installation
+    {
+        processes = evidence::processes(machine.as_ref(), installation).await;
+        // Docker can be installed on a node whose etcd does not use it.
+        if processes
+            .iter()
+            .any(|process| process.kind != ProcessKind::DockerContainer)
+        {
+            engine_failure = None;
+        }
+    }
+    let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
+    let is_meant = crate::access::one_cluster::of_one_cluster(&configs, &asking.ports);
+    let meant = configs
+        .iter()
+        .zip(is_meant)
+        .filter(|(_, is_meant)| *is_meant);
+    let endpoints: Vec<Endpoint> = meant.flat_map(|(config, _)| endpoints_of(config)).collect();
+    Survey {
+        tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),
+        endpoints: if endpoints.is_empty() {
+            configured
+        } else {
+            endpoints
+        },
+        processes,
+        engine_failure,
+        manifest_folder,
+    }
+}

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::{Kind, ShownError};
+use base::shell;
+use db_report::printable;
+
+use super::destination::Destination;
+
+/// Why a login failed. Nothing on the node has been changed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum LoginError {
+    NoSshClient(String),
+    UnknownHostKey,
+    ChangedHostKey,
+    Denied(String),
+    Unreachable(String),
+    SudoNeedsPassword,
+    SudoWrongPassword,
+    SudoDenied(String),
+    SudoNeedsTty,
+    NoHelper(String),
+    HelperFailed(String),
+}
+
+impl LoginError {
+    /// Classifies the stderr of an ssh that ended before our script started.
+    pub fn from_ssh(stderr: &str) -> Self {
+        // A login banner comes first and can contain anything.
+        let line_with = |text| stderr.lines().rfind(|line| line.contains(text));
+        if line_with("REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
+            Self::ChangedHostKey
+        } else if line_with("Host key verification failed").is_some() {
+            Self::UnknownHostKey
+        } else if let Some(line) = line_with("Permission denied (")
+            .or_else(|| line_with("Too many authentication failures"))
+        {
+            Self::Denied(last_line(line))
+        } else if let Some(line) = line_with("ssh: not found") {
+            Self::NoSshClient(last_line(line))
+        } else {
+            // Through a jump host, the last line only says that the connection was closed.
+            let cause = line_with("ssh: ").or_else(|| line_with("open failed"));
+            Self::Unreachable(last_line(cause.unwrap_or(stderr)))
+        }
+    }
+
+    /// Classifies the output of a sudo that did not start our script.
+    pub fn from_sudo(output: &str) -> Self {
+        let line = last_line(output);
+        if output.contains("must have a tty") {
+            Self::SudoNeedsTty
+        } else if line.contains("password is required")
+            || line.contains("authentication is required")
+        {
+            Self::SudoNeedsPassword
+        } else {
+            let cause = output.lines().find(|line| line.contains("sudoers"));
+            Self::SudoDenied(cause.map_or(line, last_line))
+        }
+    }
+
+    pub fn explain(self, at: &Destination) -> ShownError {
+        let target = shell::join(at.arguments().iter().map(String::as_str));
+        let kind = match self {
+            Self::Unreachable(_) | Self::HelperFailed(_) => Kind::Unknown,
+            _ => Kind::Usage,
+        };
+        let (message, hint) = match self {
+            Self::NoSshClient(why) => (
+                format!("cannot run ssh: {why}"),
+                "install the OpenSSH client and make sure that `ssh` is on your PATH".to_owned(),
+            ),
+            Self::UnknownHostKey => (
+                format!("the host key of {at} is not in your known hosts"),
+                format!("connect once, verify the fingerprint and accept the key:\n  ssh {target}"),
+            ),
+            Self::ChangedHostKey => (
+                format!("the host key of {at} has changed"),
+                format!("find out why before you trust this host. For details, run:\n  ssh {target}"),
+            ),
+            Self::Denied(why) => (
+                format!("cannot log in to {at}: {why}"),
+                format!("check the user name in `--ssh USER@HOST` and your key:\n  ssh -v {target}"),
+            ),
+            Self::Unreachable(why) => (
+                format!("{at} is unreachable: {why}"),
+                format!("check the connection, and raise `--dial-timeout` if it is slow:\n  ssh {target}"),
+            ),
+            Self::SudoNeedsPassword => (
+                format!("sudo on {at} needs a password, and there is no terminal to ask for it"),
+                "run the command in a terminal, or log in as root or as a user with passwordless sudo".to_owned(),
+            ),
+            Self::SudoWrongPassword => (
+                format!("sudo on {at} rejected the password"),
+                "run the command again. The password must be the same on every node".to_owned(),
+            ),
+            Self::SudoDenied(why) => (
+                format!("cannot become root on {at}: {why}"),
+                format!("log in as root or as a user who may run `sudo sh`. To list your rights, run:\n  ssh -t {target} sudo -l"),
+            ),
+            Self::SudoNeedsTty => (
+                format!("sudo on {at} is configured with `requiretty`"),
+                "log in as root, or add `Defaults:USER !requiretty` to the node's sudoers file".to_owned(),
+            ),
+            Self::NoHelper(why) => (
+                format!("cannot work on {at}: {why}"),
+                "reinstall the plugin after adding the node's architecture to your Rust toolchain:\n  \
+                 rustup target add aarch64-unknown-linux-musl x86_64-unknown-linux-musl".to_owned(),
+            ),
+            Self::HelperFailed(why) => (
+                format!("cannot start the node helper on {at}: {why}"),
+                "copy the plugin to the node and run it there with `--via local`".to_owned(),
+            ),
+        };
+        ShownError::new(kind, message).hinted(hint)
+    }
+}
+
+/// The last line that is not empty, made safe for a terminal.
+pub(super) fn last_line(text: &str) -> String {
+    let line = text.lines().map(str::trim).rfind(|line| !line.is_empty());
+    let line = line.unwrap_or("the connection was closed");
+    printable(&line.chars().take(200).collect::<String>())
+}

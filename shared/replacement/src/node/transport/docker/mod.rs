@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs the node helper in containers, through a Docker engine.
+
+pub mod live;
+pub mod names;
+mod runner;
+mod session;
+
+pub use runner::DockerRunner;
+pub use session::Sessions;

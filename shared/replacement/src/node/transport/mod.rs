@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The ways to run the node helper on a node. None of them knows what manages etcd there.
+
+pub mod docker;
+pub mod holders;
+mod machine;
+pub mod pod;
+mod runner;
+
+pub use machine::MachineRunner;
+pub use runner::{HelperRunner, check};
