@@ -10,6 +10,14 @@ pub fn human_time(at: Timestamp) -> String {
     at.round(seconds).unwrap_or(at).to_string()
 }
 
+/// Control characters (C0, DEL, C1), line and paragraph separators, and the characters that
+/// change the direction of text (Unicode's `Bidi_Control`). All fit four hex digits.
+pub fn controls_terminal(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// `1 line`, `2 lines`.
 pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

@@ -2,12 +2,14 @@
 
 use std::fmt::Write as _;
 
+use base::human::controls_terminal;
+
 /// Text for a terminal: what would steer it, or turn the direction of what is shown, becomes an
 /// escape such as `\u{1b}`. Names and keys come from a file that anyone may have written.
 pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
-        if steers(c) {
+        if controls_terminal(c) {
             shown.extend(c.escape_unicode());
         } else {
             shown.push(c);
@@ -21,21 +23,13 @@ pub fn printable(text: &str) -> String {
 pub fn printable_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for c in json.chars() {
-        if c != '\n' && steers(c) {
+        if c != '\n' && controls_terminal(c) {
             let _ = write!(shown, "\\u{:04x}", u32::from(c));
         } else {
             shown.push(c);
         }
     }
     shown
-}
-
-/// Control characters (C0, DEL, C1), line and paragraph separators, and the characters that
-/// change the direction of text (Unicode's `Bidi_Control`). All fit four hex digits.
-fn steers(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
-        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]
@@ -56,7 +50,7 @@ mod tests {
         let value = serde_json::json!({ "key": "\u{9b}31m\u{1b}\u{202e}\nü" });
         let json = serde_json::to_string_pretty(&value).unwrap();
         let shown = printable_json(&json);
-        assert!(!shown.chars().any(|c| c != '\n' && steers(c)));
+        assert!(!shown.chars().any(|c| c != '\n' && controls_terminal(c)));
         assert_eq!(
             serde_json::from_str::<serde_json::Value>(&shown).unwrap(),
             value

@@ -3,31 +3,52 @@
 use std::io;
 
 use base::error::{Explain, Kind};
+use base::human::counted;
 use thiserror::Error;
+
+/// etcd's longest lines contain one request, which is at most 1.5 MiB by default.
+pub(crate) const MAX_LINE_BYTES: usize = 8 << 20;
+pub(crate) const MAX_NESTING: usize = 64;
+pub(crate) const MAX_MEMBERS: usize = 64;
+pub(crate) const MAX_UNPACKED_BYTES: u64 = 16 << 30;
+/// Even a log that repeats one line compresses less than this.
+pub(crate) const MAX_EXPANSION: u64 = 500;
 
 /// Why a saved log could not be diagnosed.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// Reading failed half-way.
+    /// Reading or decompressing failed.
     #[error("the log cannot be read")]
     Read(#[source] io::Error),
     /// There was nothing to read.
     #[error("the log is empty")]
     Empty,
-    /// The bytes are not text; `what` says what they look like.
-    #[error("this is not a text log but {what}")]
+    /// The bytes are not text.
+    #[error("this is {what}, not a text log")]
     NotText {
-        /// What the first bytes look like, with article.
+        /// What the first bytes look like.
         what: &'static str,
-        /// How to get text from it, as one sentence.
+        /// The command to use instead.
         remedy: &'static str,
     },
-    /// Text, but no line of it is written in a format of etcd.
-    #[error("none of the {lines} lines looks like one of etcd's log")]
+    /// Text without any line that etcd wrote.
+    #[error("found no etcd log records in {}", counted(*lines, "line"))]
     NotALog {
         /// Lines read.
         lines: u64,
     },
+    /// The limit on line length was exceeded.
+    #[error("a line is longer than the limit of {} MiB", MAX_LINE_BYTES >> 20)]
+    LineTooLong,
+    /// The limit on JSON nesting was exceeded.
+    #[error("JSON is nested deeper than the limit of {MAX_NESTING} levels")]
+    NestedTooDeeply,
+    /// The limit on members was exceeded.
+    #[error("the lines come from more than the limit of {MAX_MEMBERS} members")]
+    TooManyMembers,
+    /// The limit on decompressed size was exceeded.
+    #[error("the gzip data expands beyond the limit of {} GiB or {MAX_EXPANSION} times its size", MAX_UNPACKED_BYTES >> 30)]
+    UnpacksTooLarge,
 }
 
 impl Explain for LogError {
@@ -36,15 +57,32 @@ impl Explain for LogError {
     }
 
     fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::Read(_) => "check the file and try again".to_owned(),
-            Self::Empty => "save one with `docker logs etcd > etcd.log 2>&1`: etcd writes its log \
-                            to stderr"
-                .to_owned(),
-            Self::NotText { remedy, .. } => (*remedy).to_owned(),
-            Self::NotALog { .. } => "give the log of an etcd member, such as the output of \
-                                     `docker logs etcd`, `kubectl logs` or `journalctl -u etcd`"
-                .to_owned(),
-        })
+        let (advice, command) = match self {
+            Self::Read(_) => {
+                return Some("check that the file is complete and readable".to_owned());
+            }
+            Self::Empty => (
+                "etcd logs to standard error, so save that too",
+                "docker logs etcd > etcd.log 2>&1",
+            ),
+            Self::NotText { remedy, .. } => ("try this command instead", *remedy),
+            Self::NotALog { .. } | Self::NestedTooDeeply => (
+                "pass the log of an etcd member, for example",
+                "kubectl -n kube-system logs etcd-NODE | kubectl etcd-health logs -",
+            ),
+            Self::LineTooLong => (
+                "if this is a JSON export, split it into lines",
+                "jq . FILE | kubectl etcd-health logs -",
+            ),
+            Self::TooManyMembers => (
+                "select the lines of one member or cluster",
+                "grep NAME FILE | kubectl etcd-health logs -",
+            ),
+            Self::UnpacksTooLarge => (
+                "if you trust the file, decompress it first",
+                "zcat FILE | kubectl etcd-health logs -",
+            ),
+        };
+        Some(format!("{advice}:\n  {command}"))
     }
 }

@@ -3,7 +3,7 @@
 //! Log signatures: what etcd writes when something is wrong, and what that means.
 //!
 //! ```text
-//! bytes → wrapper → format → LogLine → matching (catalogue) → Scan → LogDiagnosis → report
+//! saved → wrapper → format → matching (catalogue) → Scan → LogDiagnosis → report
 //! ```
 //!
 //! Nothing here needs a cluster, a runtime or a clock: [`Catalogue::scan_reader`] takes any
@@ -16,6 +16,7 @@ mod explain;
 mod format;
 mod line;
 mod matching;
+mod saved;
 mod scan;
 mod wrapper;
 
@@ -24,11 +25,13 @@ pub use catalogue::{
     TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
-    ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Verdict, Window, report_text,
+    ExitKind, ExitNote, Finding, LogDiagnosis, LogsReport, MemberState, Note, Verdict, Window,
+    report_text,
 };
 pub use error::LogError;
 pub use explain::{catalogue_markdown, explain, explain_list};
 pub use format::parse_line;
 pub use line::{Format, Level, LogLine, Wrapper, shown_setting};
 pub use matching::{Pattern, PatternError};
+pub use saved::{MemberLog, SavedLogs};
 pub use scan::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal};

@@ -304,7 +304,10 @@ fn a_log_cut_in_the_middle_of_the_next_start_is_about_the_crash_before() {
 #[test]
 fn what_a_member_survived_is_history() {
     for writer in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
-        let log = read(writer, "db-multiref-m1") + "\n" + &read(writer, "healthy1-m1");
+        let next_day = read(writer, "healthy1-m1")
+            .replace("-11-22", "-11-23")
+            .replace("/11/22", "/11/23");
+        let log = read(writer, "db-multiref-m1") + "\n" + &next_day;
         let found = diagnose(&log);
         assert_eq!(
             (cause(&found), found.verdict, found.state),
@@ -344,7 +347,9 @@ fn cluster_and_member_ids_are_told() {
         let cause = stray.cause.unwrap().cause;
         assert_eq!(
             cause,
-            format!("a member of cluster {ours} talks to this member of cluster {theirs}")
+            format!(
+                "this member of cluster {theirs} receives requests from a member of cluster {ours}"
+            )
         );
 
         let removed = diagnose(&read(writer, "removed-m3"));
@@ -461,12 +466,12 @@ fn a_killed_member_and_a_stopped_one_are_told_apart() {
         ("oom", Some(137))
     );
     let stopped = diagnose(&format!(
-        "{start}\n2026-11-22 07:32:27.1 N | pkg/osutil: received terminated signal, shutting down...\n2026-11-22 07:32:27.2 W | rafthttp: lost the TCP streaming connection with peer ca7b919887937595 (stream Message reader)\n"
+        "{start}\n2026-11-22 11:32:27.1 N | pkg/osutil: received terminated signal, shutting down...\n2026-11-22 11:32:27.2 W | rafthttp: lost the TCP streaming connection with peer ca7b919887937595 (stream Message reader)\n"
     ));
     assert_eq!((stopped.verdict, stopped.state), (Sound, Stopped));
     assert_eq!(
         stopped.exit.unwrap().text,
-        "it was told to stop (signal terminated)"
+        "etcd was stopped by a signal (terminated)"
     );
 }
 
@@ -521,15 +526,16 @@ fn what_is_no_log_is_refused_with_a_way_out() {
         LogError::NotALog { lines: 2 }
     ));
     for bytes in [
-        &[0x1f, 0x8b, 8, 0][..],
-        &[0xff, 0xfe, b'a', 0],
+        &[0x28, 0xb5, 0x2f, 0xfd][..],
         &[0, 1, 2, 3, 4, 5, 6, 7],
         b"LPKSHHRH....",
     ] {
         let error = refuse(bytes);
         assert!(matches!(error, LogError::NotText { .. }), "{error}");
         assert!(
-            error.hint().is_some_and(|hint| hint.contains('`')),
+            error
+                .hint()
+                .is_some_and(|hint| hint.contains("kubectl etcd-health")),
             "{error}"
         );
     }

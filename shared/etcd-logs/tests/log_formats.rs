@@ -126,8 +126,16 @@ fn wrappers_inside_wrappers() {
         (line.format, line.wrapper, line.message.as_str()),
         (Format::Capnslog, Some(Wrapper::Cri), "x")
     );
-    // The outer clock is the newest.
-    assert_eq!(line.time.unwrap().to_string(), "2026-11-22T09:00:00Z");
+    // The wrappers were added years later, so their times are not when the line was written.
+    assert_eq!(
+        line.time.unwrap().to_string(),
+        "2021-07-30T06:56:50.766417Z"
+    );
+    // A wrapper does supply the zone of a local time.
+    assert_eq!(
+        time(&format!("2021-07-30T04:56:50.8Z {inner}")).unwrap(),
+        "2021-07-30T04:56:50.8Z"
+    );
     let k0s = r#"time="2026-11-22 07:32:27" level=info msg="{\"level\":\"warn\",\"msg\":\"slow fdatasync\",\"took\":\"2s\"}" component=etcd"#;
     let line = parse_line(k0s.as_bytes());
     assert_eq!(

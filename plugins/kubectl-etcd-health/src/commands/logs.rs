@@ -1,30 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
-use base::error::ShownError;
+use base::error::{Explain as _, ShownError};
 use clap::{ValueEnum, ValueHint};
 use cli::output::Printer;
-use etcd_logs::{catalogue, report_text};
+use etcd_logs::{LogError, LogsReport, SavedLogs, catalogue};
 
 const EXAMPLES: &str = "\
 Examples:
-  # A saved log, in any format
-  kubectl etcd-health logs etcd.log
-  # A container or pod that died
+  # Diagnose a saved log and its rotated files
+  kubectl etcd-health logs etcd.log etcd.log.1.gz
+  # Find out why a container exited
   docker logs etcd 2>&1 | kubectl etcd-health logs -
   kubectl -n kube-system logs --previous etcd-node1 | kubectl etcd-health logs -
-  # etcd as a service of the node
-  journalctl -u etcd | kubectl etcd-health logs -";
+  # Diagnose every member at once
+  kubectl -n kube-system logs -l component=etcd --prefix --tail=-1 | kubectl etcd-health logs -
+  # Diagnose a systemd service
+  journalctl -u etcd | kubectl etcd-health logs -
+
+Exit codes:
+  0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged
+
+Limits:
+  8 MiB per line, 64 levels of JSON nesting, 64 members, 16 GiB per decompressed file";
 
 /// Arguments of `logs`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LogsArgs {
-    /// The log, or - for standard input
-    #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
-    pub file: String,
+    /// Log files in any order, or - for standard input
+    #[arg(value_name = "FILE", required = true, value_hint = ValueHint::AnyPath)]
+    pub files: Vec<PathBuf>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: LogFormat,
@@ -33,56 +42,60 @@ pub struct LogsArgs {
 /// `-o` of `logs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// As JSON
+    /// JSON
     Json,
 }
 
-/// Diagnoses a saved log in any of its formats and wrappers.
+/// Diagnoses each member in the saved logs. The worst member decides the exit code.
 pub fn cmd_logs(args: &LogsArgs, printer: Printer) -> Result<u8, ShownError> {
-    let (source, reader) = open(&args.file)?;
     let catalogue = catalogue().map_err(|error| {
         ShownError::failed("the built-in catalogue cannot be read").caused_by(error)
     })?;
-    let spinner = printer.progress("reading the log", None);
-    let scan = catalogue.scan_reader(reader, None);
-    spinner.finish_and_clear();
-    let scan = scan.map_err(|error| {
-        ShownError::unknown(format!("{source} cannot be diagnosed"))
-            .caused_by(error)
-            .hinted("give the log of an etcd, such as `docker logs etcd 2>&1 | kubectl etcd-health logs -`")
-    })?;
-    let diagnosis = catalogue.diagnose(&scan);
-    match args.output {
-        LogFormat::Text => printer.text(&report_text(&diagnosis, &source)),
-        LogFormat::Json => printer.data(&health_report::pretty_json(&diagnosis)),
+    let mut logs = SavedLogs::new(catalogue, args.files.len());
+    for path in &args.files {
+        let (name, mut input) = open(path)?;
+        let spinner = printer.progress("reading the log", None);
+        let result = logs.read(&name, &mut input);
+        spinner.finish_and_clear();
+        match result {
+            // A log is often empty right after it was rotated.
+            Err(LogError::Empty) if args.files.len() > 1 => {
+                printer.warning(&format!("{name:?} is empty"))
+            }
+            Err(error) => return Err(in_file(&name, &error)),
+            Ok(()) => {}
+        }
     }
-    Ok(diagnosis.verdict.exit_code())
+    let members = logs.diagnose()?;
+    let report = LogsReport::new(&members).ok_or(LogError::Empty)?;
+    match args.output {
+        LogFormat::Text => printer.text(&report.text()),
+        LogFormat::Json => printer.data(&health_report::pretty_json(&report)),
+    }
+    Ok(report.worst.verdict.exit_code())
 }
 
-fn open(file: &str) -> Result<(String, Box<dyn BufRead>), ShownError> {
-    if file == "-" {
-        return Ok((
-            "standard input".to_owned(),
-            Box::new(BufReader::new(io::stdin())),
-        ));
+fn in_file(name: &str, error: &LogError) -> ShownError {
+    ShownError::unknown(format!("cannot diagnose {name:?}"))
+        .caused_by(std::error::Error::source(error).unwrap_or(error))
+        .hinted(error.hint().unwrap_or_default())
+}
+
+fn open(path: &Path) -> Result<(String, Box<dyn Read>), ShownError> {
+    if path == Path::new("-") {
+        return Ok(("standard input".to_owned(), Box::new(io::stdin())));
     }
-    let unreadable = |error: io::Error| {
-        ShownError::unknown(format!("cannot read the log {file:?}"))
+    if path.is_dir() {
+        return Err(ShownError::unknown(format!("{path:?} is a directory"))
+            .hinted("pass the log files in it, or check a data directory with:\n  kubectl etcd-health db DIR"));
+    }
+    let file = File::open(path).map_err(|error| {
+        ShownError::unknown(format!("cannot read the log {path:?}"))
             .caused_by(error)
-            .hinted("name a file, or - for standard input")
-    };
-    let opened = File::open(file).map_err(unreadable)?;
-    if opened.metadata().map_err(unreadable)?.is_dir() {
-        return Err(
-            ShownError::unknown(format!("{file:?} is a folder, not a log"))
-                .hinted("for a data directory use `kubectl etcd-health db DIR`"),
-        );
-    }
-    Ok((
-        file.to_owned(),
-        Box::new(BufReader::with_capacity(1 << 20, opened)),
-    ))
+            .hinted("pass a readable file, or - for standard input")
+    })?;
+    Ok((path.display().to_string(), Box::new(file)))
 }

@@ -9,15 +9,13 @@ signatures:
     title: "a page of the database is referenced twice"
     cause: "page {page} of member/snap/db is referenced twice: the database is corrupt and every start panics"
     meaning: >-
-      Two branches of the B+tree in member/snap/db lead to the same page, so the file is
-      corrupt. etcd walks the whole tree at every start to rebuild the list of free pages,
-      which is why this member panics each time (exit code 2) and cannot come back by being
-      restarted.
+      Two branches of the B+tree in member/snap/db point to the same page, so the file is
+      corrupt. etcd walks the whole tree at every start, so restarting does not help. Common
+      causes are disk or memory errors, a power loss, or a known bbolt bug. Keep the old data
+      directory for analysis. Running `bbolt surgery` on a copy of the file is the last resort.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort. Then look for the reason: disk and RAM errors,
-      a power loss, an etcd release with a known bbolt bug.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#10722"
@@ -40,12 +38,11 @@ signatures:
     title: "the database refers to a page beyond its end"
     cause: "a page of member/snap/db refers to page {page}, beyond the high-water mark {mark}"
     meaning: >-
-      A page number stored in the tree is higher than the highest page ever allocated. The
-      page holding it was damaged, or the file was truncated or put back incompletely.
+      A page number in the tree is higher than the highest allocated page. The page that
+      contains it is damaged, or the file was truncated or only partly restored.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt tx.go"
@@ -58,15 +55,14 @@ signatures:
   - id: db-badtype
     severity: fatal
     rank: 10
-    title: "a page of the database has no valid type"
+    title: "a database page has an invalid type"
     cause: "page {page} of member/snap/db has the invalid type {type}: it was zeroed or overwritten"
     meaning: >-
       A page that the tree needs is neither branch nor leaf: it was zeroed or overwritten, as
       happens when a write is lost or torn by a power failure.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt tx_check.go"
@@ -78,15 +74,14 @@ signatures:
   - id: db-pageid
     severity: fatal
     rank: 10
-    title: "a page of the database carries the number of another page"
-    cause: "the page at {page} of member/snap/db says that it is page {found}"
+    title: "a database page was overwritten by another page"
+    cause: "page {page} of member/snap/db has the header of page {found}"
     meaning: >-
       Newer bbolt compares the number in a page header with the place the page was read from.
       They differ, so another page was written over this one.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt#358"
@@ -106,16 +101,14 @@ signatures:
   - id: db-alreadyfreed
     severity: fatal
     rank: 10
-    title: "a write frees a page that is already free"
+    title: "a database page was freed twice"
     cause: "a write tried to free page {page} of member/snap/db a second time"
     meaning: >-
       The tree and the list of free pages contradict each other. The damage is older than this
       line: it only shows when a write touches the page.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort. Compare the HashKV of all members before
-      choosing which one to replace.
+      Compare the members with `etcdctl endpoint hashkv --cluster`. Replace this member while
+      the others have quorum. If it is the only member, restore the latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#10010"
@@ -129,16 +122,15 @@ signatures:
   - id: db-freelist
     severity: fatal
     rank: 10
-    title: "the free list of the database is not a free list"
-    cause: "page {page} should hold the free list of member/snap/db but is of type {type}"
+    title: "the database freelist is corrupt"
+    cause: "page {page} of member/snap/db should be the freelist but has type {type}"
     meaning: >-
-      The page that the meta page names as the free list has another type. Only files with a
-      stored free list can show this: old ones, or ones written by other bbolt programs.
+      The page that the meta page names as the freelist has another type. This affects only
+      files with a stored freelist: old files, or files written by other bbolt programs. Running
+      `bbolt surgery freelist abandon` on a copy may repair it.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort. `bbolt surgery freelist abandon` may help,
-      offline and on a copy.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt freelist.go"
@@ -154,13 +146,12 @@ signatures:
     title: "the database file cannot be opened"
     cause: "member/snap/db cannot be opened: {reason}"
     meaning: >-
-      Neither meta page is valid, or the file is no bbolt file, or it is shorter than it says.
-      The reason stands in brackets (capnslog) or in the error field (zap).
+      Neither meta page is valid, or the file is not a bbolt database. `version mismatch` means
+      that it has another file format. `file size too small` means that it was truncated, for
+      example by a full disk or an interrupted copy.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort. `version mismatch` means another file format
-      wrote it, `file size too small` a truncated file (full disk, interrupted copy).
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd mvcc/backend/backend.go"
@@ -199,9 +190,8 @@ signatures:
       bbolt keeps two copies of its root record; neither passes its checksum any more, either
       at open or while the file was in use.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt db.go"
@@ -218,12 +208,10 @@ signatures:
     rank: 10
     title: "the database tree is inconsistent"
     meaning: >-
-      While reading the tree bbolt came to a page that cannot be where it is. The file is
-      corrupt.
+      bbolt found an invalid page while reading the tree. The file is corrupt.
     remedy: >-
-      While the other members hold a quorum, replace this member and keep its old data
-      directory for analysis. If it was the only member, restore the newest snapshot; surgery
-      on a copy of the file is the last resort.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt bucket.go"
@@ -242,13 +230,13 @@ signatures:
   - id: db-sigbus
     severity: fatal
     rank: 12
-    title: "reading the database file faulted"
+    title: "the database file is truncated or unreadable"
     meaning: >-
       The process touched a part of the memory-mapped database that the file does not have (it
       is truncated), or the disk below it returned an I/O error.
     remedy: >-
-      Read `dmesg` and the SMART values and compare the size of the file with that on other
-      members. With I/O errors do not use the disk again. Then replace the member.
+      Check `dmesg` for I/O errors, and replace the disk if there are any. Then replace this
+      member.
     command: "kubectl etcd-replace node {member}"
     references:
       - "Go runtime"
@@ -266,8 +254,8 @@ signatures:
     rank: 14
     title: "the database file cannot grow or be mapped"
     meaning: >-
-      Address space, memory, disk space or an fsync ran out or failed while bbolt mapped or
-      enlarged its file.
+      bbolt could not map or extend its file because memory, address space or disk space ran
+      out, or because fsync failed.
     remedy: >-
       Free disk space and memory, check `dmesg` for I/O errors, then restart the member.
     explained_by: [disk-full, disk-ro, oom]
@@ -293,8 +281,8 @@ signatures:
     title: "a database transaction could not be committed"
     cause: "a database transaction failed: {reason}"
     meaning: >-
-      bbolt failed to begin or commit a transaction and etcd stopped. Why is in the error:
-      most often a full or failing disk.
+      bbolt could not begin or commit a transaction, and etcd exited. The usual cause is a full
+      or failing disk.
     remedy: >-
       Repair the disk or free space, then restart the member. If the database does not open
       afterwards, replace the member.
@@ -329,9 +317,9 @@ signatures:
       another program) holds the file, or the disk is so slow that opening takes that long.
       Meanwhile port 2379 answers nothing.
     remedy: >-
-      Find who holds the file: `fuser -v FILE`, `docker ps`, `crictl ps`. A backup copy of the
-      manifest left in the static-pod directory starts a second etcd. If nobody holds it,
-      measure the disk.
+      Find the process with `fuser -v DATA_DIR/member/snap/db` and stop it. A backup manifest in
+      the static pod directory can start a second etcd. If no process has the file open, check
+      disk latency.
     references:
       - "kubernetes/kubeadm#2823"
       - "kubernetes/kubernetes#129364"
@@ -347,14 +335,14 @@ signatures:
   - id: db-check
     severity: offline
     rank: 15
-    title: "an offline check found free-list errors in the database"
+    title: "an offline check found freelist errors in the database"
     meaning: >-
       Output of an offline bbolt check, never of a running etcd. An unreachable page that is
       not free is a leak and loses nothing; a reachable page that is free will be overwritten,
       which is real corruption.
     remedy: >-
-      For a leak an offline `etcdutl defrag` rewrites the file. For a reachable freed page or
-      a multiple reference, replace the member.
+      For "unreachable unfreed" pages, stop the member and run `etcdutl defrag`. For any other
+      error, replace the member.
     references:
       - "bbolt#581"
       - "bbolt#1164"
@@ -373,13 +361,13 @@ signatures:
   - id: snapfile-check
     severity: offline
     rank: 15
-    title: "a snapshot file was refused"
+    title: "a snapshot file failed its integrity check"
     meaning: >-
       `snapshot status` or `snapshot restore` found the file damaged, or without the hash that
       `snapshot save` appends: then it is a bare copy of member/snap/db.
     remedy: >-
-      Take a new snapshot from a healthy member. Skip the hash check only for a copied
-      database file whose origin you know.
+      Take a new snapshot from a healthy member. Use --skip-hash-check only for a trusted copy
+      of member/snap/db.
     references:
       - "etcd etcdutl/snapshot/v3_snapshot.go"
       - "etcd docs: op-guide/recovery"

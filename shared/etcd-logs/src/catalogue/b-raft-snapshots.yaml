@@ -11,8 +11,8 @@ signatures:
       A .snap file fails its checksum or cannot be decoded. etcd renames it to .broken and
       tries the one before.
     remedy: >-
-      If the member starts from an older snapshot, watch it and check the disk. If no snapshot
-      is left or its database is missing, replace the member.
+      Check the disk for errors. If the member cannot start from an older raft snapshot, replace
+      it.
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
     texts:
@@ -33,7 +33,7 @@ signatures:
   - id: snap-broken
     severity: warning
     rank: 17
-    title: "a corrupt raft snapshot file was set aside"
+    title: "a corrupt raft snapshot file was renamed"
     meaning: >-
       The consequence of a corrupt raft snapshot: the file was renamed, or renaming it failed.
     remedy: >-
@@ -54,10 +54,11 @@ signatures:
     rank: 16
     title: "no raft snapshot is available"
     meaning: >-
-      There is no readable .snap file. That is normal on a new member; beside an existing
-      write-ahead log it means that the snapshots were lost.
+      There is no readable .snap file. This is normal on a new member. If a write-ahead log
+      exists, the snapshots were lost.
     remedy: >-
-      With the other members healthy, replace this member.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
@@ -74,8 +75,8 @@ signatures:
       The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or
       lost power between writing the two, or the directory was put back incompletely.
     remedy: >-
-      Replace the member while the others are healthy. On a single member, restore a snapshot
-      file.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#11949"
@@ -98,12 +99,13 @@ signatures:
   - id: snap-recover
     severity: fatal
     rank: 14
-    title: "the member could not be restored from its raft snapshot"
+    title: "the member could not recover from its raft snapshot"
     meaning: >-
       Start-up panicked while loading the raft snapshot. The error names the real reason,
       often a missing .snap.db.
     remedy: >-
-      Follow the reason in the error; mostly the member has to be replaced.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     explained_by: [snap-db-missing, snap-corrupt, disk-ro, perm]
     references:
@@ -131,13 +133,12 @@ signatures:
     severity: fatal
     rank: 10
     title: "the database is older than the raft snapshot"
-    cause: "the database is at index {db} but the raft snapshot at {snapshot}: an old db file was put back, or writes were lost"
+    cause: "the database is at index {db} but the raft snapshot is at {snapshot}: an old db file was restored, or writes were lost"
     meaning: >-
-      The database file ends before the newest raft snapshot begins: somebody put an old db
-      back, or writes to it were lost.
+      The database has applied fewer entries than the latest raft snapshot covers. An old db
+      file was restored, or writes were lost.
     remedy: >-
-      Replace the member, and never restore only the db file into an existing member
-      directory.
+      Replace this member. Never copy only the db file into an existing data directory.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/bootstrap.go"
@@ -155,8 +156,8 @@ signatures:
       There is a write-ahead log but no member/snap/db: half of the data directory was deleted
       or not restored.
     remedy: >-
-      Move the whole member/ directory aside and join as a new member. Put a database back only
-      if it is this member's own, of the same moment as its write-ahead log.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot. Do not copy in a db file from another member or backup.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/bootstrap.go"
@@ -168,7 +169,7 @@ signatures:
   - id: cindex-never
     severity: warning
     rank: 60
-    title: "the database holds no consistent index"
+    title: "the database has no consistent index"
     meaning: >-
       The database never recorded how far the raft log was applied: it is brand new, very old,
       or not this member's.
@@ -192,8 +193,7 @@ signatures:
       The leader sends its database to a new or lagging member and the transfer fails: network
       trouble, or a full disk at the receiver.
     remedy: >-
-      Check the free space at the receiver and the network between the two. The member stays
-      behind until a transfer succeeds.
+      Check free disk space on the receiving member, and the network between it and the leader.
     explained_by: [disk-full, disk-ro]
     over_when: [ready, peer]
     references:

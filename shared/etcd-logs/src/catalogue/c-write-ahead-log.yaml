@@ -8,11 +8,12 @@ signatures:
     rank: 11
     title: "a record of the write-ahead log is damaged"
     meaning: >-
-      A WAL record fails its checksum. A torn last record is repaired without a word, so this
-      one lies in the middle: bit rot, a disk error, or two processes writing the same files.
+      A WAL record fails its checksum. etcd repairs an incomplete last record automatically, so
+      this record is in the middle of the log. Causes include disk errors and two processes
+      writing to the same files. Restoring a snapshot loses all later writes.
     remedy: >-
-      While the other members are healthy, replace this member. On a single member, work on a
-      copy and restore the newest snapshot: everything after it is lost.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd wal/wal.go"
@@ -25,7 +26,7 @@ signatures:
       - text: "walpb: crc mismatch"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
-      - text: "walpb: crc mismatch in file '{file:any}' at position: {offset:int}"
+      - text: "walpb: crc mismatch: expected: {expected:hex} computed: {computed:hex}: in file '{file:any}' at position: {offset:int}"
         kind: any
         in: "etcd 3.6.14 .. etcd 3.7.1"
 
@@ -35,11 +36,11 @@ signatures:
     title: "the write-ahead log cannot be read"
     cause: "the write-ahead log cannot be read: {reason}"
     meaning: >-
-      Start-up gave up because the WAL is unreadable and the automatic repair, which only cuts
-      a torn end, does not apply.
+      etcd could not read the WAL at startup. Its automatic repair only removes an incomplete
+      last record.
     remedy: >-
-      While the other members are healthy, replace this member. On a single member, work on a
-      copy and restore the newest snapshot: everything after it is lost.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     explained_by: [wal-crc, wal-maxentry, wal-slice, wal-snap, disk-ro, disk-full, perm]
     references:
@@ -72,8 +73,8 @@ signatures:
       away has the same effect once old segments have been rotated out, because without a
       snapshot etcd wants the log from its very beginning.
     remedy: >-
-      Check that the volume is mounted and its permissions; do not start on an empty mount.
-      Put a moved snap/ back, or replace the member.
+      Check that the data volume is mounted and readable. If member/snap was moved, move it
+      back. Otherwise replace this member.
     command: "kubectl etcd-replace node {member}"
     explained_by: [perm, disk-ro]
     references:
@@ -91,14 +92,17 @@ signatures:
       - text: "wal: file not found"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
+      - text: "wal: file sequence numbers (starting from {first:int}) do not increase continuously"
+        kind: any
+        in: "etcd 3.6.14 .. etcd 3.7.1"
 
   - id: wal-snap
     severity: fatal
     rank: 12
-    title: "the write-ahead log and the raft snapshot do not belong together"
+    title: "the write-ahead log does not match the raft snapshot"
     meaning: >-
-      The WAL does not mention the snapshot that lies in snap/: files of two members or of two
-      points in time were mixed.
+      The WAL has no record of the snapshot in member/snap. Files from different members or
+      backups were mixed.
     remedy: >-
       Replace the member. Never combine snap/ and wal/ from different backups.
     command: "kubectl etcd-replace node {member}"
@@ -115,12 +119,12 @@ signatures:
   - id: wal-slice
     severity: fatal
     rank: 12
-    title: "the entry numbers of the write-ahead log jump"
+    title: "entries are missing from the write-ahead log"
     meaning: >-
       Entries are missing inside the WAL: it is damaged or partly from another run.
     remedy: >-
-      While the other members are healthy, replace this member. On a single member, work on a
-      copy and restore the newest snapshot: everything after it is lost.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd wal/wal.go"
@@ -137,9 +141,8 @@ signatures:
       The length of a record points past the end of the segment: the WAL is torn or damaged,
       as seen after a full disk.
     remedy: >-
-      While the other members are healthy, replace this member. On a single member, work on a
-      copy and restore the newest snapshot: everything after it is lost. Check the free space
-      first.
+      Check free disk space. Replace this member while the others have quorum. If it is the only
+      member, restore the latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "k0sproject/k0s#2553"
@@ -167,7 +170,7 @@ signatures:
       Appending to the WAL or deleting an old segment failed and etcd stopped: disk full,
       read-only, or an I/O error.
     remedy: >-
-      Repair the disk, its space or permissions, then restart the member.
+      Check the disk for free space, I/O errors and permissions, then restart the member.
     explained_by: [disk-full, disk-ro, perm]
     references:
       - "etcd etcdserver/raft.go"

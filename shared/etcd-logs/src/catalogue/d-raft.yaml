@@ -6,15 +6,15 @@ signatures:
   - id: raft-tocommit
     severity: fatal
     rank: 10
-    title: "acknowledged raft entries of this member are gone"
+    title: "this member lost raft entries that it had acknowledged"
     cause: "entries up to {commit} were acknowledged but the raft log ends at {last}: data was wiped or rolled back under the same member id"
     meaning: >-
-      The leader holds more entries as committed than this member has, although this member
-      once acknowledged them: its data was wiped or rolled back while it kept its member id
-      (VM snapshot, old backup, tmpfs, a disk that lies about fsync).
+      The leader has committed entries that this member acknowledged but no longer has. Its data
+      was wiped or rolled back while it kept its member ID. Causes include a VM snapshot, an old
+      backup, tmpfs, and a disk that ignores fsync.
     remedy: >-
-      Remove the member, move its data aside and add it as a new one with a new id. Never
-      start emptied data under the old id.
+      Replace this member so that it joins with a new ID. Never start an empty data directory
+      under the old ID.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#8935"
@@ -32,11 +32,12 @@ signatures:
     severity: fatal
     rank: 10
     title: "the stored raft state points outside the raft log"
-    cause: "the stored commit index {commit} lies outside the raft log [{first}, {last}]"
+    cause: "the stored commit index {commit} is outside the raft log [{first}, {last}]"
     meaning: >-
       The hard state in the WAL names a commit index that the log does not contain.
     remedy: >-
-      Remove the member, move its data aside and add it as a new one.
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#3591"
@@ -49,15 +50,14 @@ signatures:
   - id: raft-conflict
     severity: fatal
     rank: 10
-    title: "two different raft histories meet"
-    cause: "raft entry {entry} contradicts an entry that was already committed (up to {committed})"
+    title: "members have conflicting raft histories"
+    cause: "raft entry {entry} conflicts with a committed entry (committed up to {committed})"
     meaning: >-
       A peer sent an entry that contradicts one already committed here: a member of a restored
       or forced new cluster talks to the old one.
     remedy: >-
-      Find out which history is the true one (the cluster that the API server uses, the higher
-      revision). Stop the members of the other one, move their data aside, and let them join again
-      as new members.
+      Find out which members the API server uses and which have the higher revision. Stop the
+      other members and replace them one at a time.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd docs: op-guide/recovery"
@@ -67,17 +67,34 @@ signatures:
         kind: any
         in: "etcd 3.3.27 .. raft 3.6.0"
 
+  - id: raft-confstate
+    severity: fatal
+    rank: 14
+    title: "the stored raft state has no member configuration"
+    meaning: >-
+      etcd 3.7 starts from the latest snapshot record in the WAL, and that record does not list
+      the voting members.
+    remedy: >-
+      Replace this member while the others have quorum. If it is the only member, restore the
+      latest snapshot.
+    command: "kubectl etcd-replace node {member}"
+    references:
+      - "etcd etcdserver/server.go"
+    texts:
+      - text: "panic: empty confstate"
+        kind: plain
+        in: "etcd 3.7.1 .. etcd 3.7.1"
+
   - id: raft-election
     severity: warning
     rank: 56
-    title: "the member starts elections"
+    title: "the member keeps starting elections"
     meaning: >-
-      No heartbeat of a leader came within the election timeout. Once is normal at a start;
-      again and again with a growing term means no quorum, a broken network, or a stalled disk
-      or CPU.
+      No heartbeat arrived from a leader within the election timeout. One election at startup is
+      normal. Repeated elections mean lost quorum, a network problem, or a stalled disk or CPU.
     remedy: >-
-      Count the voters that can be reached; check port 2380 in both directions, TLS, disk
-      latency and CPU.
+      Check that a majority of voting members is running and reachable on port 2380. Then check
+      disk latency and CPU.
     echo: true
     at_least: 3
     over_when: [ready, leader]
@@ -94,10 +111,10 @@ signatures:
     rank: 57
     title: "the leader was lost or changed"
     meaning: >-
-      This member saw its leader go or be replaced. A few changes are harmless; four within a
-      quarter of an hour is where the usual alert fires.
+      This member lost its leader or saw a new one. Occasional changes are harmless. etcd's
+      standard alert fires at four changes in 15 minutes.
     remedy: >-
-      Look at disk, network and CPU of the old leader.
+      Check disk latency, network and CPU on the previous leader.
     echo: true
     at_least: 4
     over_when: [ready, leader]
@@ -115,12 +132,12 @@ signatures:
   - id: raft-stepdown
     severity: warning
     rank: 54
-    title: "the leader stepped down because it lost the quorum"
+    title: "the leader stepped down because it lost quorum"
     meaning: >-
       The leader heard nothing from a majority for a whole election timeout and gave up its
       role.
     remedy: >-
-      Bring the other members or the network between them back.
+      Start the members that are down, or restore the network between the members.
     over_when: [ready, leader]
     references:
       - "raft raft.go"

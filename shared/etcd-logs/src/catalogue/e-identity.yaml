@@ -7,17 +7,16 @@ signatures:
     severity: error
     rank: 20
     title: "two members belong to different clusters"
-    cause: "a member of cluster {remote_cluster} talks to this member of cluster {local_cluster}"
+    cause: "this member of cluster {local_cluster} receives requests from a member of cluster {remote_cluster}"
     meaning: >-
-      A member started with an empty data directory, state "new" and an --initial-cluster
-      other than the original one founded its own cluster, or its data comes from another
-      cluster. In the line "got" is the sender's cluster id and "want" the id of the member
-      that logs. Some fifty lines a second are usual.
+      A member created its own cluster because it started with an empty data directory,
+      --initial-cluster-state=new and a changed --initial-cluster, or its data comes from
+      another cluster. In the message, "got" is the sender's cluster ID and "want" is the local
+      one. To fix it by hand, stop the member, move its data aside, add it again, and start it
+      with --initial-cluster-state=existing.
     remedy: >-
-      Stop the member with the wrong id and move its data aside. Make sure that it is exactly
-      once in `member list` (member add), then start it with --initial-cluster-state=existing
-      and the live list plus itself. If several members disagree, first find the id that the
-      majority and the API server use.
+      Find the cluster ID that the majority and the API server use, then replace the member that
+      has the other ID.
     command: "kubectl etcd-replace node {member}"
     over_when: [ready]
     references:
@@ -59,9 +58,8 @@ signatures:
       Messages arrive for a member id that is not this one: a stale entry in the member list,
       a re-used address, or an old member that still runs.
     remedy: >-
-      Compare `member list` with the ids that the processes print at their start. An entry that no
-      process has may be a member that is only down: let `kubectl etcd-health` say which one is gone
-      before anything is removed.
+      Compare `etcdctl member list` with the ID that each member logs at startup. Run `kubectl
+      etcd-health` before removing an entry, because its member may only be stopped.
     over_when: [ready, peer]
     references:
       - "etcd rafthttp/http.go"
@@ -89,8 +87,8 @@ signatures:
       The receiver does not know the sender: it was removed, is not added yet, or one of them
       lags behind. A short burst right after `member add` is normal.
     remedy: >-
-      If it lasts: remove the member if it is listed, move its data aside, add it, and start
-      it with state "existing".
+      This is normal for a few seconds after a member is added. If it continues, replace the
+      member that its peers do not recognize.
     at_least: 10
     over_when: [ready, peer]
     references:
@@ -112,11 +110,11 @@ signatures:
     severity: warning
     rank: 24
     title: "a removed member is still running"
-    cause: "the removed member {peer} is still running and talks to this member"
+    cause: "the removed member {peer} is still running and connects to this member"
     meaning: >-
       A member that was removed from the cluster keeps talking to this one with its old data.
     remedy: >-
-      Stop that process, and move its data directory aside before it joins again.
+      Stop the removed member, and move its data directory aside before it joins again.
     echo: true
     over_when: [ready]
     references:
@@ -148,9 +146,9 @@ signatures:
       id and ends here too. The process ends with exit code 0, so a restart policy
       "on-failure" leaves it down.
     remedy: >-
-      Move the data directory aside, `member add`, and start with state "existing". On RKE2 and
-      k3s the next start does that by itself, but only where the settings name another server
-      (`server:`): without it the start makes a new, empty cluster.
+      Add it again as a new member with an empty data directory. RKE2 and k3s do this on
+      restart, but only if `server:` names another server. Without it, they create a new, empty
+      cluster.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#9613"
@@ -165,18 +163,20 @@ signatures:
       - text: "data-dir used by this member must be removed"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
+      - text: "This node has been removed from the cluster"
+        kind: plain
 
   - id: already-bootstrapped
     severity: fatal
     rank: 18
-    title: "the data of a listed member is gone"
-    cause: "member {member} starts empty although the cluster already knows it: its data directory was lost or wiped"
+    title: "an existing member has lost its data"
+    cause: "member {member} is already in the cluster but started with an empty data directory"
     meaning: >-
       State is "new" and the data directory empty, but a reachable peer already knows this
       member: its data was lost or wiped while it stayed in the list.
     remedy: >-
-      Remove and add the member, then start it with state "existing". This works for one lost
-      member while the others hold a quorum.
+      Check that the data volume is mounted. If the data is lost, replace this member while the
+      others have quorum.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/bootstrap.go"
@@ -188,14 +188,14 @@ signatures:
   - id: count-unequal
     severity: fatal
     rank: 18
-    title: "--initial-cluster does not list the members the cluster has"
+    title: "--initial-cluster does not match the member list"
     meaning: >-
       State is "existing", but the number of members in --initial-cluster differs from that of
       the cluster: `member add` was forgotten, an entry is missing or left over, or two
       additions ran at once. The message prints the cluster's own list.
     remedy: >-
-      Build --initial-cluster from `member list` as it is after `member add`. Add one member
-      at a time.
+      Run `etcdctl member add` first, and use the --initial-cluster value that it prints. Add
+      one member at a time.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#13757"
@@ -214,10 +214,11 @@ signatures:
     rank: 17
     title: "a peer URL differs from the one in the member list"
     meaning: >-
-      The number of members fits but a peer URL does not: a typing error, a changed address,
-      or a name that does not resolve.
+      The number of members is correct, but a peer URL differs because of a typo, a changed
+      address, or a name that does not resolve.
     remedy: >-
-      Use the very peer URLs of `member list`; after an address change run `member update`.
+      Use the exact peer URLs from `etcdctl member list`. If an address changed, run `etcdctl
+      member update`.
     references:
       - "etcd membership/cluster.go"
     texts:
@@ -228,16 +229,36 @@ signatures:
         kind: any
         in: "etcd 3.4.45 .. etcd 3.7.1"
 
+  - id: address-changed
+    severity: error
+    rank: 21
+    title: "this server's address differs from its address in the member list"
+    cause: "this server is {expected}, but the member list has {listed}"
+    meaning: >-
+      At startup, k3s and RKE2 look for their own name and peer URL in the member list. They
+      keep retrying if the node address has changed.
+    remedy: >-
+      Give the node its previous address, or set `node-ip` to it. To keep the new address,
+      delete the node and join it again while the other servers have quorum. Use `k3s server
+      --cluster-reset` (or `rke2`) only if this is the only server.
+    over_when: [datastore]
+    references:
+      - "k3s pkg/etcd/etcd.go"
+    texts:
+      - text: "not a member of the etcd cluster. Found [{listed:any}], expect: {expected:word}"
+        kind: plain
+
   - id: fetch-cluster
     severity: fatal
     rank: 22
-    title: "no listed peer tells this member about the cluster"
+    title: "the member cannot fetch cluster information from any peer"
     meaning: >-
       State is "existing" but none of the peers in --initial-cluster answers on its peer URL:
       network, firewall, TLS between peers, or all of them are down.
     remedy: >-
-      Test every peer URL from this host with this member's peer certificate.
-    explained_by: [tls-expired, tls-unknown-ca, tls-san, tls-eku, tls-bad-cert, tls-plain, net-dns]
+      Check that each peer URL in --initial-cluster is reachable from this host with this
+      member's peer certificate.
+    explained_by: [tls-expired, tls-unknown-ca, tls-san, tls-eku, tls-bad-cert, tls-plain, net-dns, net-proxy]
     references:
       - "etcd etcdserver/cluster_util.go"
       - "etcd etcdserver/bootstrap.go"
@@ -255,7 +276,7 @@ signatures:
   - id: incompatible
     severity: fatal
     rank: 18
-    title: "the version does not fit the running cluster"
+    title: "this etcd version is incompatible with the running cluster"
     meaning: >-
       This binary is outside the range of versions that the running cluster accepts. The entry
       made by `member add` stays unstarted.
@@ -272,11 +293,11 @@ signatures:
     severity: fatal
     rank: 18
     title: "--name is not in --initial-cluster"
-    cause: "the name {name} is not one of those in --initial-cluster"
+    cause: "the name {name} is not in --initial-cluster"
     meaning: >-
-      The value of --name (or ETCD_NAME) is none of the names in --initial-cluster.
+      The value of --name (or ETCD_NAME) does not appear in --initial-cluster.
     remedy: >-
-      Make the two equal.
+      Set --name to this member's name in --initial-cluster.
     references:
       - "etcd server/config/config.go"
     texts:
@@ -292,7 +313,8 @@ signatures:
       For this member's name the peer URL in --initial-cluster is not the one in
       --initial-advertise-peer-urls.
     remedy: >-
-      Make the two equal.
+      Use the same peer URL for this member in --initial-cluster and
+      --initial-advertise-peer-urls.
     references:
       - "etcd server/config/config.go"
       - "etcd docs: op-guide/clustering"
@@ -309,11 +331,11 @@ signatures:
     rank: 19
     title: "two members share a URL or a name"
     meaning: >-
-      A URL stands twice in --initial-cluster, or two members have the same name, which
-      `member add` does not prevent.
+      A URL appears twice in --initial-cluster, or two members have the same name, which `member
+      add` does not prevent.
     remedy: >-
-      Remove the entry of a member that is gone for good, by its id, and give every member its own
-      name and URL.
+      Give each member a unique name and URL. If an entry belongs to a member that no longer
+      exists, remove it by ID.
     references:
       - "etcd#5244"
       - "etcd#8665"
@@ -333,12 +355,12 @@ signatures:
   - id: local-id
     severity: fatal
     rank: 19
-    title: "this member is missing from its own list or is in it twice"
+    title: "this member is missing from its member list or is listed twice"
     meaning: >-
       The member id computed at the start is not in the list built from the flags, or two
       entries are the same (same URLs and token).
     remedy: >-
-      Check --initial-cluster, then join again.
+      Make sure that --initial-cluster lists this member exactly once, then restart it.
     references:
       - "etcd membership/cluster.go"
     texts:
@@ -349,15 +371,34 @@ signatures:
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
 
+  - id: restore-flags
+    severity: fatal
+    rank: 18
+    title: "this member is not in the member list of its own data"
+    meaning: >-
+      This usually follows a snapshot restore that did not specify the member name, peer URL and
+      initial cluster, so the data has the default member instead.
+    remedy: >-
+      If the data was restored, restore the snapshot again into a new directory with the same
+      name and peer URLs that this member starts with.
+    command: "etcdutl snapshot restore FILE --data-dir NEW_DIR --name {member} --initial-cluster LIST --initial-advertise-peer-urls URL"
+    references:
+      - "etcd membership/cluster.go"
+    texts:
+      - text: "failed to update; member unknown"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+
   - id: no-config
     severity: fatal
     rank: 19
-    title: "no cluster configuration in an empty data directory"
+    title: "the data directory is empty and no initial cluster is configured"
     meaning: >-
       The data directory is empty or foreign and no bootstrap flags are given: a wrong
       --data-dir, or a volume that is not mounted.
     remedy: >-
-      Check the mount and --data-dir before anything else.
+      Check that --data-dir is correct and that its volume is mounted. Set --initial-cluster
+      only if this is a new member.
     references:
       - "etcd etcdmain/etcd.go"
       - "etcd server/config/config.go"
@@ -371,17 +412,20 @@ signatures:
       - text: "forgot to set --initial-cluster?"
         kind: any
         in: "etcd 3.4.13 .. etcd 3.7.1"
+      - text: "initial cluster unset and no discovery endpoints found"
+        kind: any
+        in: "etcd 3.7.1 .. etcd 3.7.1"
 
   - id: removal-panic
     severity: fatal
     rank: 10
-    title: "replaying a member removal panics"
+    title: "etcd panics while replaying a member removal"
     meaning: >-
       A bug of etcd 3.5.0: after a member was removed, members that restart panic while they
       replay the removal from their log. From 3.6 the case is only logged.
     remedy: >-
-      Upgrade to 3.5.1 or later before members are removed or restarted: on 3.5.0 it is the
-      surviving members that crash at their next restart.
+      Upgrade every member to 3.5.1 or later. On 3.5.0, the remaining members can crash at their
+      next restart.
     references:
       - "etcd#13119"
       - "etcd#13196"
@@ -401,6 +445,26 @@ signatures:
         kind: any
         in: "etcd 3.4.13 .. etcd 3.5.33"
 
+  - id: promotion-panic
+    severity: fatal
+    rank: 18
+    title: "etcd panics while replaying a membership change"
+    meaning: >-
+      In etcd 3.6.0 to 3.6.3, a member can panic at startup when it replays the promotion of a
+      learner after another member was removed.
+    remedy: >-
+      Upgrade to 3.6.4 or later before you restart any other member. If this member still
+      panics, replace it.
+    references:
+      - "etcd#20340"
+    texts:
+      - text: "failed to update raftAttributes"
+        kind: zap-msg
+        in: "etcd 3.6.3 .. etcd 3.6.14"
+      - text: "failed to nodeToMember"
+        kind: zap-msg
+        in: "etcd 3.6.3 .. etcd 3.7.1"
+
   - id: discovery
     severity: error
     rank: 25
@@ -410,8 +474,8 @@ signatures:
       cause in the error field, and it is seldom about discovery. This signature is reported
       only when the error does speak of discovery.
     remedy: >-
-      If it really is discovery: do not use the token again; join with `member add` and state
-      "existing".
+      Do not reuse a discovery token. Run `etcdctl member add`, then start the member with
+      --initial-cluster-state=existing.
     references:
       - "etcd#18647"
       - "etcd etcdmain/etcd.go"

@@ -22,6 +22,12 @@ pub(crate) enum EventKind {
     PeerRemoved,
     /// An alarm was disarmed.
     Disarmed,
+    /// The database was defragmented.
+    Defragmented,
+    /// Something succeeded that fails while the members' data differs.
+    Consistent,
+    /// k3s or RKE2 accepted its etcd member.
+    Datastore,
     /// It was told to stop.
     Shutdown,
 }

@@ -1,5 +1,5 @@
-# Lines that tell a member's life. A start prints several: a line whose step is not higher than
-# the one before it begins a new life.
+# Lines that mark changes in a member's state. A start prints several lines: one whose step is not
+# higher than the previous step begins a new run.
 - event: start
   step: 1
   texts:
@@ -15,7 +15,7 @@
     - { text: "starting an etcd server", kind: zap-msg }
 - event: identity
   texts:
-    - { text: "name = {name:any}", kind: capnslog }
+    - { text: "name = {name:any}", kind: capnslog, whole: true }
     - { text: "data dir = {data_dir:any}", kind: capnslog }
     - { text: "starting member {member:hex} in cluster {cluster:hex}", kind: capnslog }
     - { text: "restarting member {member:hex} in cluster {cluster:hex}", kind: capnslog }
@@ -53,3 +53,16 @@
   texts:
     - { text: "received {signal:word} signal, shutting down", kind: capnslog }
     - { text: "received signal; shutting down", kind: zap-msg }
+# etcd 3.6 and later do not log that an alarm was disarmed, so the next two events stand in for it.
+- event: defragmented
+  texts:
+    - { text: "finished defragmenting directory", kind: zap-msg }
+- event: consistent
+  texts:
+    - { text: "successfully checked hash on whole cluster", kind: zap-msg }
+    # etcd rejects compactions while the CORRUPT alarm is active.
+    - { text: "compact tree index", kind: zap-msg }
+- event: datastore
+  texts:
+    - { text: "etcd data store connection OK", kind: plain }
+    - { text: "ETCD server is now running", kind: plain }

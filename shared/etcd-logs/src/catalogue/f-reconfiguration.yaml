@@ -11,7 +11,8 @@ signatures:
       After the change fewer members than a quorum would be running. Members that were added
       but never started count as not started.
     remedy: >-
-      Start or remove the pending member first, add one at a time, and prefer learners.
+      Start or remove the unstarted member first. Add one member at a time, preferably as a
+      learner.
     over_when: [ready]
     references:
       - "etcd#15243"
@@ -41,9 +42,8 @@ signatures:
       five seconds, so one dead member blocks every addition, of learners too. From 3.5.30,
       3.6.11 and 3.7.0 a quorum is enough.
     remedy: >-
-      On older versions bring every dead member back, or remove it if it is gone for good, before
-      adding. Wait five seconds after a
-      start and try again.
+      Start the members that are down, or remove those that are permanently lost. Wait five
+      seconds and try again.
     over_when: [ready]
     references:
       - "etcd#6106"
@@ -65,7 +65,7 @@ signatures:
         in: "etcd 3.3.27 .. etcd 3.4.45"
       - text: "rejecting member add request; local member has not been connected to all peers, reconfigure breaks active quorum"
         kind: zap-msg
-        in: "etcd 3.4.13 .. etcd 3.4.45"
+        in: "etcd 3.4.13 .. etcd 3.6.10"
       - text: "rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum"
         kind: zap-msg
         in: "etcd 3.5.33 .. etcd 3.7.1"
@@ -73,12 +73,12 @@ signatures:
   - id: remove-breaks-quorum
     severity: refused
     rank: 70
-    title: "a member removal was refused: it would break the quorum"
+    title: "a member removal was refused: it would break quorum"
     meaning: >-
       Without this active member fewer members than a quorum would be active. A member that is
       down may be removed.
     remedy: >-
-      Bring other members back first, and remove the dead one rather than a living one.
+      Start the members that are down before you remove a running member.
     over_when: [ready]
     references:
       - "etcd#8847"
@@ -94,12 +94,12 @@ signatures:
   - id: member-notfound
     severity: refused
     rank: 74
-    title: "no member has this id"
+    title: "the member ID was not found"
     meaning: >-
-      The member was removed already, or a decimal id was given where hex is expected:
-      etcdctl's JSON is decimal up to 3.6.
+      The member was already removed, or a decimal ID was used. etcdctl prints decimal IDs in
+      JSON unless you pass --hex.
     remedy: >-
-      Read `member list` again and use the hex id.
+      Use the hexadecimal ID from `etcdctl member list`.
     over_when: [ready]
     references:
       - "etcd api/v3rpc/rpctypes/error.go"
@@ -116,7 +116,8 @@ signatures:
       A member with this peer URL is listed: the old entry was not removed, or an earlier
       addition succeeded after its client had given up.
     remedy: >-
-      Remove the stale entry; an unstarted entry with this URL may be taken as already added.
+      Check `etcdctl member list`. If the entry with this URL is unstarted, start that member.
+      If it is stale, remove it.
     over_when: [ready]
     references:
       - "kubernetes/kubeadm#2095"
@@ -134,9 +135,9 @@ signatures:
     rank: 75
     title: "the learner is not in sync yet"
     meaning: >-
-      The learner has not replicated nine tenths of the leader's log, or does not run.
+      The learner is not running or has replicated less than 90% of the leader's log.
     remedy: >-
-      Wait and try again; check that the learner runs and receives the snapshot.
+      Check that the learner is running, wait for it to catch up, and promote it again.
     over_when: [ready]
     references:
       - "kubernetes/kubernetes#136014"
@@ -152,11 +153,11 @@ signatures:
   - id: learner-not
     severity: refused
     rank: 78
-    title: "the member is a voter already"
+    title: "the member is already a voting member"
     meaning: >-
-      Promotion was asked for a member that is no learner.
+      A client tried to promote a member that is not a learner.
     remedy: >-
-      Nothing to do: take it as promoted.
+      No action is needed.
     over_when: [ready]
     references:
       - "etcd api/v3rpc/rpctypes/error.go"
@@ -186,12 +187,13 @@ signatures:
   - id: learner-toomany-boot
     severity: fatal
     rank: 18
-    title: "promoted members turn up as learners after an upgrade"
+    title: "promoted members became learners again after an upgrade"
     meaning: >-
       Promotions done under 3.5.1 to 3.5.19 were not stored where 3.6 reads them, so at the
       start of 3.6 those members are learners again and too many.
     remedy: >-
-      Go back to 3.5.20 or later (best 3.5.26) first, then upgrade to 3.6.
+      Roll this member back to 3.5. Update every member to the latest 3.5 release, then upgrade
+      to 3.6.
     references:
       - "etcd#19557"
       - "etcd#20793"
@@ -199,16 +201,17 @@ signatures:
       - text: "membership: too many learner members in cluster"
         kind: any
         in: "etcd 3.4.13 .. etcd 3.7.1"
+        fatal_only: true
 
   - id: learner-rpc
     severity: info
     rank: 79
-    title: "a client asked a learner for a linearizable request"
+    title: "a client sent a request that a learner cannot serve"
     meaning: >-
       Learners answer serializable reads only, so `endpoint health` on a learner fails by
       design.
     remedy: >-
-      Use the endpoints of voters.
+      Point clients at voting members only.
     references:
       - "etcd docs: learning/design-learner"
       - "etcd api/v3rpc/rpctypes/error.go"

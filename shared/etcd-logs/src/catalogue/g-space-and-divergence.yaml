@@ -8,13 +8,17 @@ signatures:
     rank: 26
     title: "the database reached its quota"
     meaning: >-
-      The size of the database exceeded --quota-backend-bytes (2 GiB if not set). The alarm
-      NOSPACE is on: the cluster only reads and deletes.
+      The database exceeded --quota-backend-bytes (2 GiB by default, with a suggested maximum of
+      8 GiB). While the NOSPACE alarm is active, the cluster accepts only reads and deletes.
+      Defragment the leader last, and find out which keys are growing.
     remedy: >-
-      Compact to the current revision, defragment one member after the other (the leader
-      last), then `etcdctl alarm disarm`; not while an alarm CORRUPT is on, which that ends, too.
-      Find what writes so much; a quota up to 8 GiB is supported.
-    over_when: [disarm]
+      Run `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time, then
+      `etcdctl alarm disarm`. Do not disarm while a CORRUPT alarm is active.
+    rancher_remedy: >-
+      Add `quota-backend-bytes=8589934592` (or more than the current size) to `etcd-arg` in
+      /etc/rancher/k3s/config.yaml or /etc/rancher/rke2/config.yaml. Restart one server at a
+      time: it defragments etcd and clears the alarm at startup.
+    over_when: [disarm, defragmented]
     references:
       - "etcd docs: op-guide/maintenance"
       - "etcd api/v3rpc/rpctypes/error.go"
@@ -36,18 +40,24 @@ signatures:
         kind: any
         whole: true
         except: ["alarm disarmed"]
+      - text: "alarm:{alarm=NOSPACE}"
+        kind: any
+        except: ["DEACTIVATE", "disarm", "excluded", "took too long", "request stats"]
+      - text: "etcdserver: no space"
+        kind: any
+        whole: true
 
   - id: alarm-raised
     severity: critical
     rank: 28
-    title: "an alarm is on"
+    title: "an alarm is active"
     cause: "the alarm {alarm} was raised for member {peer}"
     meaning: >-
       The alarm NOSPACE or CORRUPT was raised for a member. It stays until it is disarmed,
       also after that member is gone.
     remedy: >-
-      See `etcdctl alarm list`, treat the cause, then disarm: CORRUPT only when the hashes of all
-      members are equal.
+      Run `etcdctl alarm list`. For NOSPACE, compact and defragment before you disarm it. Disarm
+      CORRUPT only when all members have the same hash.
     echo: true
     over_when: [disarm]
     references:
@@ -63,13 +73,13 @@ signatures:
   - id: corrupt-cluster
     severity: critical
     rank: 25
-    title: "the alarm CORRUPT is on"
+    title: "the CORRUPT alarm is active"
     meaning: >-
-      Requests are refused because a member was found to hold other data than the rest.
+      etcd rejects requests because one member's data differs from the others.
     remedy: >-
-      Find the differing member by HashKV at one revision, replace it, and only then `etcdctl
-      alarm disarm`.
-    over_when: [disarm]
+      Find the member that differs with `etcdctl endpoint hashkv --cluster` and replace it. Only
+      then run `etcdctl alarm disarm`.
+    over_when: [disarm, consistent]
     references:
       - "etcd#13766"
       - "etcd docs: op-guide/data_corruption"
@@ -84,20 +94,22 @@ signatures:
         kind: any
         whole: true
         except: ["alarm disarmed"]
+      - text: "alarm:{alarm=CORRUPT}"
+        kind: any
+        except: ["DEACTIVATE", "disarm", "excluded", "took too long", "request stats"]
 
   - id: hash-divergence
     severity: critical
     rank: 15
-    title: "the data of a member differs from its peers"
+    title: "a member's data differs from its peers"
     meaning: >-
-      At the same revision the hash of the keys is not the same as on a peer: data diverged
-      silently.
+      Two members have different key-value hashes at the same revision. A bug in etcd 3.5.0 to
+      3.5.2 can cause this, so upgrade from those releases.
     remedy: >-
-      The majority's hash is right: replace the member(s) in the minority. Without a majority
-      stop all writes, keep every data directory and restore a snapshot. Releases 3.5.0, 3.5.1 and
-      3.5.2 can cause this: upgrade to the newest 3.5.
+      Replace the members whose hash differs from the majority. If there is no majority, stop
+      all writes, keep every data directory and restore a snapshot.
     command: "kubectl etcd-replace node {member}"
-    over_when: [disarm]
+    over_when: [disarm, consistent]
     references:
       - "etcd#13766"
       - "etcd etcdserver/corrupt.go"
@@ -118,17 +130,23 @@ signatures:
       - text: "Detected compaction hash mismatch"
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"
+      - text: "failed compaction hash check"
+        kind: zap-msg
+        in: "etcd 3.5.33 .. etcd 3.5.33"
+      - text: "Detected compaction hash mismatch but cannot identify the corrupted members, so intentionally set the memberID as 0"
+        kind: zap-msg
+        in: "etcd 3.6.14 .. etcd 3.7.1"
 
   - id: future-rev
     severity: error
     rank: 61
-    title: "a client asks for a revision that does not exist yet"
+    title: "a client requested a future revision"
     meaning: >-
       A client remembers a revision newer than the store has: after a restore of an older
       snapshot, or because this member lags.
     remedy: >-
-      Restart the API servers and controllers. When a snapshot is restored the next time, use
-      --bump-revision and --mark-compacted.
+      Restart the API servers and controllers. Use --bump-revision and --mark-compacted when you
+      restore a snapshot.
     references:
       - "etcd docs: op-guide/recovery"
       - "etcd api/v3rpc/rpctypes/error.go"
@@ -145,8 +163,8 @@ signatures:
       The file system (not the etcd quota) has no space left. etcd stops, or leaves its last
       record torn.
     remedy: >-
-      Free space: old snapshots, logs, container images. Then restart and see that the
-      write-ahead log opens.
+      Free disk space, for example by removing old backups, logs or container images. Then
+      restart the member.
     references:
       - "etcd#8935"
       - "errno ENOSPC"
@@ -157,11 +175,11 @@ signatures:
   - id: disk-ro
     severity: fatal
     rank: 31
-    title: "the disk or file system fails"
+    title: "the disk is failing or the file system is read-only"
     meaning: >-
       The file system became read-only, reports I/O errors or needs a repair.
     remedy: >-
-      Read `dmesg` and the SMART values, repair or replace the disk, then replace the member.
+      Check `dmesg` and `smartctl -a`. Repair or replace the disk, then replace this member.
     command: "kubectl etcd-replace node {member}"
     references:
       - "errno EROFS"

@@ -11,14 +11,14 @@ signatures:
       Applying a request took more than 100 ms: a slow disk, too little CPU, or very large
       ranges.
     remedy: >-
-      Look at the p99 of wal_fsync and backend_commit, at CPU throttling and at large LIST
-      requests.
+      Check disk latency (the wal_fsync and backend_commit metrics), CPU throttling and large
+      LIST requests.
     at_least: 5
     references:
       - "etcd docs: faq"
       - "etcd etcdserver/util.go"
     texts:
-      - text: "read-only range request {request:any} took too long ({took:duration}) to execute"
+      - text: "took too long ({took:duration}) to execute"
         kind: capnslog
         in: "etcd 3.3.27 .. etcd 3.4.45"
       - text: "apply request took too long"
@@ -33,8 +33,8 @@ signatures:
     meaning: >-
       Writing the log to disk (fdatasync) took more than a second.
     remedy: >-
-      Give etcd an SSD of its own; `fio --fdatasync=1` should show a p99 below 10 ms. Keep
-      neighbours off the disk.
+      Move etcd to a dedicated SSD. The 99th percentile of fdatasync latency should be below 10
+      ms.
     at_least: 2
     references:
       - "etcd docs: op-guide/hardware"
@@ -51,13 +51,13 @@ signatures:
   - id: slow-heartbeat
     severity: warning
     rank: 62
-    title: "the leader sends its heartbeats late"
+    title: "the leader is sending heartbeats late"
     meaning: >-
       The leader missed its heartbeat interval because disk, CPU or network stalled. Elections
       follow.
     remedy: >-
-      As for a slow disk; look at CPU limits too. Change heartbeat and election times only for
-      a high round-trip time.
+      Check disk latency and CPU limits on the leader. Raise --heartbeat-interval and
+      --election-timeout only if network latency is high.
     at_least: 3
     references:
       - "etcd docs: faq"
@@ -77,11 +77,12 @@ signatures:
   - id: slow-readindex
     severity: warning
     rank: 58
-    title: "linearizable reads cannot be confirmed"
+    title: "linearizable reads are timing out"
     meaning: >-
       The leader does not confirm reads in time: no quorum, no leader, or a slow network.
     remedy: >-
-      Check that there is a leader and that the peers reach each other.
+      Check that the cluster has a leader and that the members can reach each other on port
+      2380.
     echo: true
     at_least: 3
     over_when: [ready, leader]
@@ -104,10 +105,10 @@ signatures:
     title: "the clocks of two members differ"
     cause: "the clock of peer {peer} differs by {drift}"
     meaning: >-
-      A peer's clock is off by more than a second. Raft does not need clocks; leases,
-      certificates and whoever reads the logs do.
+      A peer's clock differs by more than a second. Raft does not depend on clocks, but leases
+      and certificates do.
     remedy: >-
-      Repair NTP or chrony on both hosts.
+      Fix time synchronization (NTP or chrony) on both hosts.
     repeats_seconds: 30
     references:
       - "etcd docs: faq"
@@ -123,13 +124,14 @@ signatures:
   - id: peer-unhealthy
     severity: warning
     rank: 50
-    title: "a peer cannot be reached"
-    cause: "peer {peer} cannot be reached"
+    title: "a peer is unreachable"
+    cause: "peer {peer} is unreachable"
     meaning: >-
       The peer port (2380) of another member does not answer; the error says why (refused,
       timeout, x509).
     remedy: >-
-      Follow the error; look at the process of that peer and at the firewall.
+      Check that etcd is running on that peer and that its peer port (2380) is reachable from
+      this host.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer]
@@ -146,12 +148,13 @@ signatures:
   - id: peer-lost
     severity: warning
     rank: 51
-    title: "the connection to a peer broke"
-    cause: "the connection to peer {peer} broke"
+    title: "the connection to a peer was lost"
+    cause: "the connection to peer {peer} was lost"
     meaning: >-
       A stream to another member was lost.
     remedy: >-
-      If it is one peer, look at that peer; if it is all of them, look at this host.
+      Check that etcd is running on that peer. If all peers are affected, check this host's
+      network.
     echo: true
     over_when: [ready, peer]
     references:
@@ -175,11 +178,11 @@ signatures:
     severity: warning
     rank: 55
     title: "messages to a peer were dropped"
-    cause: "messages to peer {peer} were dropped: its sending buffer is full"
+    cause: "messages to peer {peer} were dropped because the send buffer is full"
     meaning: >-
       The buffer towards a peer is full: the peer is too slow or the network is saturated.
     remedy: >-
-      Check bandwidth, MTU and packet loss between the hosts and the load of that peer.
+      Check the load on that peer, and the bandwidth, MTU and packet loss between the hosts.
     echo: true
     over_when: [ready, peer]
     references:
@@ -198,12 +201,13 @@ signatures:
   - id: peer-url
     severity: warning
     rank: 53
-    title: "a member does not tell its version"
-    cause: "member {peer} does not answer at {url}"
+    title: "a member's peer URL is unreachable"
+    cause: "member {peer} is unreachable at {url}"
     meaning: >-
       The leader asks every member for its version and one does not answer.
     remedy: >-
-      As for an unreachable peer.
+      Check that etcd is running on that peer and that its peer port (2380) is reachable from
+      this host.
     echo: true
     over_when: [ready, peer, leader]
     references:
@@ -221,10 +225,10 @@ signatures:
     rank: 52
     title: "there is no leader"
     meaning: >-
-      Clients get this while no leader, or no stable one, is elected.
+      Clients receive this error while the cluster has no stable leader.
     remedy: >-
-      Count the voters that can be reached. If the quorum is lost bring members back; only
-      then think of disaster recovery.
+      Check that a majority of voting members is running and reachable. Try to restart failed
+      members before you use disaster recovery.
     over_when: [ready, leader]
     references:
       - "etcd etcdserver/errors"
@@ -239,11 +243,12 @@ signatures:
   - id: timeout
     severity: error
     rank: 59
-    title: "requests time out"
+    title: "requests are timing out"
     meaning: >-
       A proposal was not committed in time: no quorum, an election, or a slow disk.
     remedy: >-
-      As for a missing leader or a slow disk.
+      Check that a majority of voting members is running and reachable. If so, check disk
+      latency on each member.
     at_least: 2
     over_when: [ready, leader]
     references:
@@ -262,12 +267,13 @@ signatures:
   - id: overload
     severity: error
     rank: 61
-    title: "requests are refused: too many or too large"
+    title: "requests are too frequent or too large"
     meaning: >-
       The applied index lags the committed one by more than 5000 entries, or a request is
       larger than --max-request-bytes (1.5 MiB if not set).
     remedy: >-
-      Reduce the load or speed up the disk; split the large object.
+      Reduce the request rate or use a faster disk. Split objects that exceed
+      --max-request-bytes.
     references:
       - "etcd docs: dev-guide/limit"
       - "etcd etcdserver/errors"
@@ -282,12 +288,13 @@ signatures:
   - id: publish
     severity: warning
     rank: 58
-    title: "the member cannot publish itself"
+    title: "the member cannot register with the cluster"
     meaning: >-
-      The member runs but reaches no quorum to announce its name and client URLs, so the
-      member list shows it as unstarted.
+      The member is running but cannot reach a quorum to publish its name and client URLs. A new
+      member stays unstarted in the member list.
     remedy: >-
-      See the peers and the quorum.
+      Check that a majority of voting members is running and that this member can reach them on
+      port 2380.
     echo: true
     over_when: [ready, leader]
     references:
@@ -303,11 +310,11 @@ signatures:
   - id: stopped
     severity: info
     rank: 90
-    title: "a request met a stopping server"
+    title: "a request arrived during shutdown"
     meaning: >-
       A request arrived while this etcd was shutting down.
     remedy: >-
-      Look for the reason of the shutdown just before.
+      No action is needed if the shutdown was planned.
     echo: true
     references:
       - "etcd etcdserver/errors"
@@ -319,11 +326,11 @@ signatures:
   - id: fd-limit
     severity: warning
     rank: 33
-    title: "file descriptors run out"
+    title: "etcd is running out of file descriptors"
     meaning: >-
-      More than four fifths of the allowed file descriptors are in use, or none are left.
+      More than 80% of the allowed file descriptors are in use.
     remedy: >-
-      Raise LimitNOFILE or the ulimit and look for clients that leak connections.
+      Raise LimitNOFILE or the ulimit, and check for clients that leak connections.
     references:
       - "etcd etcdserver/metrics.go"
     texts:
@@ -344,7 +351,7 @@ signatures:
       The process could not get memory or was killed for using too much: a large database,
       many watchers, or very large ranges.
     remedy: >-
-      Raise the memory limit and reduce the size of the database.
+      Raise the memory limit or add memory to the node. Compact and defragment a large database.
     references:
       - "etcd docs: op-guide/hardware"
       - "kernel and container runtime"
@@ -362,3 +369,45 @@ signatures:
         kind: os
       - text: "Memory cgroup out of memory: Killed process {pid:int} (etcd)"
         kind: os
+      - text: "A process of this unit has been killed by the OOM killer"
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: "Failed with result 'oom-kill'"
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: "systemd-oomd killed"
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: "oom-kill:constraint="
+        kind: plain
+        needs: ["task=etcd,", "task=k3s-server,"]
+      - text: "Kill process {pid:int} (etcd)"
+        kind: plain
+      - text: "Killed process {pid:int} (etcd)"
+        kind: plain
+      - text: "Killed process {pid:int} (k3s-server)"
+        kind: plain
+      - text: "reaped process {pid:int} (etcd)"
+        kind: plain
+      - text: "runtime: out of memory"
+        kind: plain
+      - text: "fatal error: out of memory"
+        kind: plain
+
+  - id: unit-killed
+    severity: fatal
+    rank: 20
+    title: "etcd was killed with SIGKILL"
+    meaning: >-
+      systemd reports that the process was killed. The sender can be the OOM killer, systemd
+      itself after a stop timeout, or a user.
+    remedy: >-
+      Check the kernel log for an OOM kill at that time, then start the unit again.
+    command: "journalctl -k --grep oom"
+    explained_by: [oom]
+    references:
+      - "systemd.service(5)"
+    texts:
+      - text: "process exited, code=killed, status=9/KILL"
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]

@@ -6,14 +6,14 @@ signatures:
   - id: tls-bad-cert
     severity: error
     rank: 44
-    title: "a TLS certificate was refused by the other side"
+    title: "a TLS certificate was rejected"
     meaning: >-
-      The other side did not accept our certificate, or this side rejected a connection: wrong
-      CA, expired, wrong name or usage. The reason stands in the other side's log. A mere EOF
-      is only a health probe.
+      One side of a connection rejected the other's certificate. The log of the side that
+      rejected it gives the reason. A connection that ends with only EOF is usually a health
+      probe.
     remedy: >-
-      Compare issuer, validity, SANs and key usage at both ends; --trusted-ca-file must match
-      on all members.
+      Check the issuer, expiry date, SANs and key usage of the certificates at both ends. All
+      members must trust the same CA.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -47,12 +47,12 @@ signatures:
   - id: tls-expired
     severity: critical
     rank: 40
-    title: "a certificate is outside its validity"
+    title: "a certificate has expired or is not yet valid"
     meaning: >-
       A certificate has expired or is not valid yet, or the clock of the host is wrong.
     remedy: >-
-      Renew: `kubeadm certs renew`, `rke cert rotate`, `rke2 certificate rotate` or `k3s
-      certificate rotate`. Check the clocks.
+      Check the clock, then renew the certificate with `kubeadm certs renew`, `rke cert rotate`,
+      `rke2 certificate rotate` or `k3s certificate rotate`.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -67,12 +67,12 @@ signatures:
   - id: tls-unknown-ca
     severity: error
     rank: 41
-    title: "a certificate comes from an unknown CA"
+    title: "a certificate is signed by an unknown CA"
     meaning: >-
       The certificate was signed by a CA that the reader does not trust: a new node with a CA
       of its own, or a rotation that stopped half-way.
     remedy: >-
-      Put the same etcd CA on all members.
+      Sign all member certificates with the same etcd CA, and trust that CA on every member.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -90,12 +90,13 @@ signatures:
   - id: tls-san
     severity: error
     rank: 42
-    title: "a certificate is not for this address"
+    title: "a certificate is not valid for this address"
     meaning: >-
       The address or name used is not among the SANs of the certificate; etcd also checks the
       remote address of a peer itself.
     remedy: >-
-      Issue the certificate again with the right SANs; beware of NAT and changed addresses.
+      Reissue the certificate with this address in its SANs. Check for NAT or a changed node
+      address.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -115,11 +116,12 @@ signatures:
   - id: tls-eku
     severity: error
     rank: 43
-    title: "a certificate has the wrong usage or is missing"
+    title: "a certificate is missing or has the wrong key usage"
     meaning: >-
       The certificate lacks clientAuth or serverAuth, or this member sent none to another.
     remedy: >-
-      Server and peer certificates of etcd need both usages. Give the client a certificate.
+      Issue server and peer certificates with both serverAuth and clientAuth, and give every
+      client a certificate.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -136,11 +138,12 @@ signatures:
     rank: 75
     title: "a client without a certificate was refused"
     meaning: >-
-      Somebody connected without a certificate, and etcd is told to want one (--client-cert-auth, for
-      its peers --peer-client-cert-auth). This member is well: scanners, probes and tools that were
-      given no certificate leave this, and so does another member that lacks its own.
+      A client connected without a certificate while --client-cert-auth or
+      --peer-client-cert-auth is set. This member is healthy. The client is usually a scanner, a
+      probe, or another member that has no certificate.
     remedy: >-
-      The line names the address: give what connects from there a certificate of etcd's CA.
+      If the client at the logged address needs access, give it a certificate signed by the etcd
+      CA.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -153,11 +156,11 @@ signatures:
   - id: tls-plain
     severity: error
     rank: 43
-    title: "http and https are mixed up"
+    title: "one side uses HTTP and the other HTTPS"
     meaning: >-
       One side speaks TLS and the other does not.
     remedy: >-
-      Use the same scheme in the flags and in the member list.
+      Use the same URL scheme in the flags, the member list and the clients.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -177,7 +180,8 @@ signatures:
       A certificate or key file is missing, empty, not PEM, or the key belongs to another
       certificate.
     remedy: >-
-      Check the paths in the flags and the mounts.
+      Check that the certificate and key files in the flags exist, are readable by etcd, and
+      belong together.
     references:
       - "Go crypto/tls"
     texts:
@@ -187,7 +191,31 @@ signatures:
         kind: os
       - text: "open {path:any}: no such file or directory"
         kind: os
-        except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/"]
+        except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT"]
+      - text: "open {path:any}: permission denied"
+        kind: os
+        needs: [".pem: ", ".key: ", ".crt: "]
+        except: ["JWT"]
+
+  - id: jwt-key
+    severity: fatal
+    rank: 19
+    title: "the JWT signing key cannot be loaded"
+    meaning: >-
+      etcd cannot read or parse the key or the options given in --auth-token. The data directory
+      is not affected.
+    remedy: >-
+      Check the priv-key and pub-key paths in --auth-token, and make the files readable by the
+      user that runs etcd.
+    references:
+      - "etcd auth/jwt.go"
+    texts:
+      - text: "problem loading JWT options"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+      - text: "auth: invalid auth options"
+        kind: any
+        in: "etcd 3.4.13 .. etcd 3.7.1"
 
   - id: net-refused
     severity: error
@@ -196,7 +224,8 @@ signatures:
     meaning: >-
       Nothing listens at the address: etcd is down there, or listens elsewhere.
     remedy: >-
-      See the state and the last log lines of that process or container.
+      Check that etcd is running and listening at that address. If it has exited, diagnose its
+      log.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer]
@@ -215,7 +244,7 @@ signatures:
       slow. For etcdctl "context deadline exceeded" often hides a TLS error that the server's
       log shows.
     remedy: >-
-      Test ports 2379 and 2380 in both directions and read the server's log.
+      Check that firewalls and routes allow ports 2379 and 2380 in both directions.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer, leader]
@@ -240,7 +269,7 @@ signatures:
     meaning: >-
       A name in a URL is unknown to the resolver.
     remedy: >-
-      Repair DNS or use addresses.
+      Fix the DNS record, or use IP addresses in the URLs.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -251,15 +280,35 @@ signatures:
       - text: "no such host"
         kind: os
 
+  - id: net-proxy
+    severity: error
+    rank: 45
+    title: "an HTTP proxy intercepts traffic between members"
+    meaning: >-
+      HTTP_PROXY or HTTPS_PROXY is set for the process, and NO_PROXY does not include the etcd
+      members, so their connections go to the proxy.
+    remedy: >-
+      Add every member's address to NO_PROXY in the environment of etcd, k3s or RKE2, then
+      restart one member at a time.
+    repeats_seconds: 30
+    over_when: [ready, peer]
+    references:
+      - "Go net/http: ProxyFromEnvironment"
+    texts:
+      - text: "failed to do connect handshake, response:"
+        kind: os
+      - text: "proxyconnect tcp:"
+        kind: os
+
   - id: bind
     severity: fatal
     rank: 30
-    title: "a port is taken"
-    cause: "another process already listens on {address}"
+    title: "a port is already in use"
+    cause: "another process is already listening on {address}"
     meaning: >-
       Another process listens on 2379 or 2380: an old etcd container, or a second static pod.
     remedy: >-
-      See `ss -ltnp`, and which of the two is the member: stop the other one.
+      Find the process with `ss -ltnp`. Stop it unless it is the running etcd member.
     references:
       - "etcd embed/etcd.go"
     texts:
@@ -275,13 +324,13 @@ signatures:
   - id: bind-addr
     severity: fatal
     rank: 30
-    title: "the listen address is not one of this host"
+    title: "the listen address does not belong to this host"
     cause: "this host has no address {address} to listen on"
     meaning: >-
       A listen URL has an address that this host does not have (it changed, or a virtual
       address is elsewhere), or a name.
     remedy: >-
-      Correct the --listen-*-urls.
+      Set --listen-client-urls and --listen-peer-urls to IP addresses of this host.
     references:
       - "etcd embed/config.go"
     texts:
@@ -298,16 +347,17 @@ signatures:
     rank: 32
     title: "access to the data directory is denied"
     meaning: >-
-      Owner, mode or SELinux label of the data directory do not let this user in, for example
-      after data was moved as root.
+      The owner, mode or SELinux label of the data directory denies access, for example after
+      the data was moved as root.
     remedy: >-
-      Use chown, chmod 0700 and restorecon; keep owner, mode and label when data is moved.
+      Make the user that runs etcd the owner of the data directory, with mode 0700. With
+      SELinux, also run `restorecon -R` on it.
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:
       - text: "permission denied"
         kind: os
-        except: ["etcdserver: permission denied"]
+        except: ["etcdserver: permission denied", "auth: permission denied", "JWT", ".pem: ", ".key: ", ".crt: "]
       - text: "cannot access data directory: {reason:any}"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
@@ -320,16 +370,20 @@ signatures:
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
         wrapper: true
+      - text: "cannot access member directory: {reason:any}"
+        kind: any
+        in: "etcd 3.6.14 .. etcd 3.7.1"
+        wrapper: true
 
   - id: env-unknown
     severity: info
     rank: 95
     title: "an unknown ETCD_ variable is set"
     meaning: >-
-      An environment variable begins with ETCD_ but is no flag. Kubernetes makes such ones
-      when a Service is called etcd.
+      An environment variable begins with ETCD_ but matches no flag. Kubernetes sets such
+      variables when a Service is named etcd.
     remedy: >-
-      Ignore it, or set enableServiceLinks: false.
+      Remove or ignore the variable. If Kubernetes sets it, use enableServiceLinks: false.
     references:
       - "etcd#15090"
       - "etcd pkg/flags/flag.go"
@@ -341,12 +395,12 @@ signatures:
   - id: data-junk
     severity: warning
     rank: 80
-    title: "foreign files lie in the data directory"
+    title: "the data directory contains unexpected files"
     meaning: >-
       There are files in the data directory that etcd does not know, for example a backup.
     remedy: >-
-      Move backups outside the data directory. What `kubectl etcd-replace` has set aside there
-      (`member.before-TIME`) goes with `kubectl etcd-replace cleanup`.
+      Move backups out of the data directory. To remove `member.before-TIME` directories, run
+      `kubectl etcd-replace cleanup`.
     persists: true
     references:
       - "etcd etcdmain/etcd.go"
@@ -358,11 +412,12 @@ signatures:
   - id: flags
     severity: fatal
     rank: 19
-    title: "the flags are wrong"
+    title: "the etcd flags are invalid"
     meaning: >-
       Flags contradict each other, are unknown, or belong to another version.
     remedy: >-
-      Read the flag named in the message and use only flags that this version knows.
+      Correct or remove the flag named in the message. `etcd --help` lists the flags that this
+      version supports.
     references:
       - "etcd etcdmain/etcd.go"
       - "etcd pkg/flags/flag.go"
@@ -387,3 +442,12 @@ signatures:
         in: "etcd 3.3.27 .. etcd 3.7.1"
       - text: "flag provided but not defined: -{flag:word}"
         kind: os
+      - text: "unrecognized feature gate: {gate:word}"
+        kind: plain
+        in: "etcd 3.6.14 .. etcd 3.7.1"
+      - text: "cannot set feature gate {gate:word} to"
+        kind: plain
+        in: "etcd 3.6.14 .. etcd 3.7.1"
+      - text: "cannot bind both --listen-client-urls and --listen-client-http-urls"
+        kind: any
+        in: "etcd 3.6.14 .. etcd 3.7.1"

@@ -11,8 +11,8 @@ signatures:
     meaning: >-
       The binary is older than the version that the cluster has agreed on.
     remedy: >-
-      Start with the cluster's minor version. From 3.6 `etcdctl downgrade enable` allows one
-      step back.
+      Run the same minor version as the cluster. To go back from 3.6 or later, run `etcdctl
+      downgrade enable` first.
     references:
       - "etcd docs: downgrades"
       - "etcd membership/cluster.go"
@@ -24,15 +24,18 @@ signatures:
       - text: "invalid downgrade; server version is lower than determined cluster version"
         kind: zap-msg
         in: "etcd 3.4.13 .. etcd 3.7.1"
+      - text: "invalid downgrade; server version is not allowed to join when downgrade is enabled"
+        kind: zap-msg
+        in: "etcd 3.5.33 .. etcd 3.5.33"
 
   - id: ver-remote
     severity: fatal
     rank: 19
-    title: "the versions of the members lie too far apart"
+    title: "the member versions are too far apart"
     meaning: >-
       The joining binary and the running cluster are more than one minor version apart.
     remedy: >-
-      Use the same minor version; upgrade step by step.
+      Run the same minor version as the cluster, and upgrade one minor version at a time.
     references:
       - "etcd etcdserver/cluster_util.go"
     texts:
@@ -56,7 +59,7 @@ signatures:
     meaning: >-
       An upgrade is under way, or one node was upgraded alone.
     remedy: >-
-      Finish the upgrade.
+      Upgrade the remaining members to the same version.
     references:
       - "etcd etcdserver/cluster_util.go"
       - "etcd version/monitor.go"
@@ -74,12 +77,15 @@ signatures:
   - id: v2-content
     severity: fatal
     rank: 18
-    title: "data of the v2 API block the start"
+    title: "v2 data prevents etcd from starting"
     meaning: >-
-      etcd 3.6 refuses to start while keys of the old v2 API exist.
+      etcd 3.6 does not start while the v2 store has keys or the WAL has v2 requests. `etcdutl
+      check v2store` reads the WAL only from 3.5.32. From 3.5.32 and 3.6.13,
+      --v2-deprecation=write-only-skip-check skips the check of the store.
     remedy: >-
-      On 3.5 run `etcdutl check v2store`, remove the v2 data, let a raft snapshot be written
-      (low --snapshot-count), then upgrade.
+      Roll this member back to 3.5, delete the v2 keys, and lower --snapshot-count until etcd
+      writes a raft snapshot. Then upgrade again.
+    command: "kubectl etcd-health db DATA_DIR --upgrade-to 3.6"
     references:
       - "etcd CHANGELOG 3.5.32, 3.6.13"
       - "etcd storage/util.go"
@@ -97,11 +103,11 @@ signatures:
   - id: v2-warn
     severity: warning
     rank: 82
-    title: "data of the v2 API exist"
+    title: "the v2 store contains keys"
     meaning: >-
       etcd 3.5 warns that keys of the v2 API are left; 3.6 will not start with them.
     remedy: >-
-      Remove them before the upgrade to 3.6.
+      Migrate or delete the v2 keys before you upgrade to 3.6.
     persists: true
     references:
       - "etcd storage/util.go"
@@ -110,16 +116,33 @@ signatures:
         kind: zap-msg
         in: "etcd 3.5.33 .. etcd 3.6.14"
 
+  - id: v2-proxy
+    severity: fatal
+    rank: 18
+    title: "the data directory belongs to a v2 proxy"
+    meaning: >-
+      The data directory contains a proxy subdirectory. etcd 3.6 removed the v2 proxy.
+    remedy: >-
+      Use `etcd grpc-proxy` or `etcd gateway` instead. To run a member on this host, give it a
+      new data directory.
+    references:
+      - "etcd etcdmain/etcd.go"
+    texts:
+      - text: "v2 http proxy has already been deprecated in 3.6"
+        kind: zap-msg
+        in: "etcd 3.6.14 .. etcd 3.7.1"
+
   - id: v2v3-members
     severity: fatal
     rank: 48
-    title: "the two member lists inside etcd differ"
+    title: "the member lists in the v2 and v3 stores differ"
     meaning: >-
       etcd 3.5 keeps its member list in two stores, and they disagree: removed members come
       back after an upgrade. Releases from 3.5.26 on repair it at their start and say so; the
       panic comes only from a check made for tests.
     remedy: >-
-      Upgrade to 3.5.26 or later, then compare the serializable `member list` of all members.
+      Update to 3.5.26 or later, which repairs the list at startup. Then compare `etcdctl member
+      list` on every member.
     references:
       - "etcd#20967"
       - "etcd membership/cluster.go"
@@ -135,22 +158,17 @@ signatures:
   - id: schema
     severity: fatal
     rank: 18
-    title: "the storage version does not suit the binary"
+    title: "this etcd version does not support the storage version"
     meaning: >-
       The database was written for another etcd version: a restored file, or an up- or
       downgrade that stopped half-way.
     remedy: >-
-      Use the right binary, or `etcdutl migrate --target-version` on a copy.
+      Run the etcd version that wrote the data, or run `etcdutl migrate --target-version` on a
+      copy.
     references:
       - "etcd storage/schema/schema.go"
       - "etcd etcdserver/bootstrap.go"
     texts:
-      - text: "Failed to detect storage schema version"
-        kind: zap-msg
-        in: "etcd 3.6.14 .. etcd 3.7.1"
-      - text: "cannot detect storage schema version: {reason:any}"
-        kind: any
-        in: "etcd 3.6.14 .. etcd 3.7.1"
       - text: "Failed to validate schema"
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"

@@ -6,7 +6,7 @@ use base::error::{Explain, Kind};
 use thiserror::Error;
 
 use super::{EVENTS, Event, GROUPS, Group, Signature};
-use crate::matching::Prefilter;
+use crate::matching::{Occurrence, Prefilter};
 
 /// All signatures and events, ready to be searched for.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct Catalogue {
     signatures: Vec<Signature>,
     events: Vec<Event>,
     searched: Vec<Searched>,
-    prefilter: Prefilter,
+    pub(crate) prefilter: Prefilter,
 }
 
 /// Which text a key of the prefilter stands for.
@@ -43,8 +43,8 @@ impl Explain for CatalogueError {
     }
 }
 
-/// Words of lines after which the process cannot live on, and of Go crashes.
-const WORDS: &[&str] = &["fatal", "panic", " C | ", "[signal "];
+/// A line that is parsed only because it identifies its writer just before the member becomes ready.
+const WORDS: &[&str] = &["published local member"];
 
 /// The catalogue, read when it is first asked for: no other command pays for it.
 ///
@@ -109,7 +109,7 @@ impl Catalogue {
             searched.push(Searched::Word);
             keys.push(word);
         }
-        let prefilter = Prefilter::new(keys.into_iter().enumerate());
+        let prefilter = Prefilter::new(&keys).map_err(|error| wrong("all", error.to_string()))?;
         Ok(Self {
             groups,
             signatures,
@@ -137,15 +137,21 @@ impl Catalogue {
     }
 
     /// The signatures, events and words whose keys are in `line`.
-    pub(crate) fn candidates<'c>(
-        &'c self,
-        line: &[u8],
-        buffer: &'c mut Vec<usize>,
-    ) -> impl Iterator<Item = Searched> + 'c {
-        self.prefilter.candidates(line, buffer);
-        buffer
-            .iter()
-            .filter_map(|id| self.searched.get(*id).copied())
+    pub(crate) fn candidates(&self, line: &str) -> Vec<Searched> {
+        let mut candidates = Vec::new();
+        for occurrence in self.prefilter.search(line.as_bytes()) {
+            self.add_candidate(occurrence, &mut candidates);
+        }
+        candidates
+    }
+
+    #[inline]
+    pub(crate) fn add_candidate(&self, occurrence: Occurrence, candidates: &mut Vec<Searched>) {
+        if let Some(searched) = self.searched.get(occurrence.key)
+            && !candidates.contains(searched)
+        {
+            candidates.push(*searched);
+        }
     }
 
     /// The event with this number.

@@ -68,6 +68,12 @@ pub enum OverWhen {
     Peer,
     /// The alarm was disarmed.
     Disarm,
+    /// The database was defragmented, on a release that does not log alarms.
+    Defragmented,
+    /// A hash check or compaction succeeded, on a release that does not log alarms.
+    Consistent,
+    /// k3s or RKE2 accepted its etcd member.
+    Datastore,
 }
 
 /// One text of a signature.
@@ -92,6 +98,9 @@ pub struct Text {
     /// It only wraps a reason: where the line also matches another signature, that one counts.
     #[serde(default)]
     pub wrapper: bool,
+    /// It counts only on a fatal or panic line, because running members also log it.
+    #[serde(default)]
+    pub fatal_only: bool,
     /// If the line has an `error`, that must contain this.
     pub when_error: Option<String>,
     /// Only lines that contain one of these count, if there are any.
@@ -120,6 +129,8 @@ pub struct Signature {
     pub meaning: String,
     /// What to do.
     pub remedy: String,
+    /// What to do instead on k3s and RKE2, which do not include etcdctl.
+    pub rancher_remedy: Option<String>,
     /// The command that does it; `{member}` is the member's name.
     pub command: Option<String>,
     /// It is usually the consequence of another, often of another member's trouble.

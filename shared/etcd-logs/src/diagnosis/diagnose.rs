@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 
 use super::finding::{finding, unlisted};
+use super::notes::{is_inconclusive, notes};
 use super::order::{SLOWNESS, cause, follows};
 use super::types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Verdict, Window};
 use crate::catalogue::{Catalogue, Severity, Signature};
@@ -29,7 +30,6 @@ impl Catalogue {
             }
         }
 
-        let identity = &scan.identity;
         let show = |found: &[Found<'_>]| -> Vec<Finding> {
             let mut found = found.to_vec();
             found.sort_by_key(|(signature, _)| {
@@ -37,7 +37,7 @@ impl Catalogue {
             });
             found
                 .iter()
-                .map(|(signature, hit)| finding(signature, hit, identity))
+                .map(|(signature, hit)| finding(signature, hit, scan))
                 .collect()
         };
 
@@ -46,7 +46,7 @@ impl Catalogue {
             Some(id) => current
                 .iter()
                 .find(|(s, _)| s.id == *id)
-                .map(|(s, hit)| finding(s, hit, identity)),
+                .map(|(s, hit)| finding(s, hit, scan)),
             None => scan.life.terminal.as_ref().map(unlisted),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
@@ -70,7 +70,10 @@ impl Catalogue {
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
             .partition(|found| is_echo(found));
 
-        let verdict = verdict(cause.as_ref(), &current);
+        let verdict = match verdict(cause.as_ref(), &current) {
+            Verdict::Sound if is_inconclusive(scan) => Verdict::Unknown,
+            verdict => verdict,
+        };
         let mut earlier = show(&earlier);
         merge_earlier(&mut earlier, show(&self.pairs(&scan.earlier)));
         LogDiagnosis {
@@ -81,9 +84,10 @@ impl Catalogue {
             others: show(&others),
             noted: show(&noted),
             earlier,
+            notes: notes(scan),
             panics: scan.panics.clone(),
             exit: exit(scan),
-            identity: identity.clone(),
+            identity: scan.identity.clone(),
             window: Window {
                 life: scan.life.number,
                 first_line: scan.life.first_line,
@@ -110,7 +114,11 @@ fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
                 .copied()
                 .filter(|s| terminal.ids.contains(&s.id))
                 .collect();
-            cause(&last, &all)
+            // etcd often fails in an unrelated place after a write error.
+            let disk = all
+                .iter()
+                .find(|s| matches!(s.id.as_str(), "disk-full" | "disk-ro"));
+            cause(&last, &all).or_else(|| Some(disk?.id.clone()))
         }
         None => cause(&all, &all),
     }
@@ -210,34 +218,34 @@ fn exit(scan: &Scan) -> Option<ExitNote> {
     };
     if let Some(terminal) = &scan.life.terminal {
         let ids = |id: &str| terminal.ids.iter().any(|known| known == id);
-        if ids("oom") {
+        if (ids("oom") || ids("unit-killed")) && !terminal.panicked && !terminal.fatal {
             return note(
                 ExitKind::Killed,
                 Some(137),
-                "it was killed from outside (exit code 137)",
+                "etcd was killed (exit code 137)",
             );
         }
         if ids("member-removed") && terminal.fatal {
             return note(
                 ExitKind::Removed,
                 Some(1),
-                "it left because it was removed (exit code 1)",
+                "etcd exited because the member was removed (exit code 1)",
             );
         }
         if ids("member-removed") {
             return note(
                 ExitKind::Removed,
                 Some(0),
-                "it left because it was removed, with exit code 0: a restart policy \"on-failure\" leaves it down",
+                "etcd exited because the member was removed (exit code 0)",
             );
         }
         return if terminal.panicked {
-            note(ExitKind::Panic, Some(2), "it panicked (exit code 2)")
+            note(ExitKind::Panic, Some(2), "etcd panicked (exit code 2)")
         } else {
             note(
                 ExitKind::Fatal,
                 Some(1),
-                "it gave up with a fatal error (exit code 1)",
+                "etcd exited with a fatal error (exit code 1)",
             )
         };
     }
@@ -245,7 +253,7 @@ fn exit(scan: &Scan) -> Option<ExitNote> {
     Some(ExitNote {
         kind: ExitKind::Signal,
         code: None,
-        text: format!("it was told to stop (signal {signal})"),
+        text: format!("etcd was stopped by a signal ({signal})"),
     })
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{Hit, Identity, Terminal};
+use crate::scan::{Hit, Identity, Scan, Terminal};
 
 /// A finding from a hit.
-pub(super) fn finding(signature: &Signature, hit: &Hit, identity: &Identity) -> Finding {
+pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
+    let identity = &scan.identity;
     let mut known = hit.captured.clone();
     for (name, value) in [
         ("member", &identity.member_id),
@@ -32,7 +33,12 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, identity: &Identity) -> 
         id: signature.id.clone(),
         severity: signature.severity,
         cause: cause.unwrap_or_else(|| signature.title.clone()),
-        remedy: signature.remedy.clone(),
+        remedy: signature
+            .rancher_remedy
+            .as_ref()
+            .filter(|_| scan.stats.rancher)
+            .unwrap_or(&signature.remedy)
+            .clone(),
         command: signature
             .command
             .as_deref()
@@ -55,8 +61,9 @@ pub(super) fn unlisted(terminal: &Terminal) -> Finding {
     Finding {
         id: "unlisted-fatal".to_owned(),
         severity: Severity::Fatal,
-        cause: format!("etcd stopped with a message that the catalogue does not know: {said}"),
-        remedy: "Read the lines before it, and search etcd's issues for its text.".to_owned(),
+        cause: format!("etcd exited with an unrecognized error: {said}"),
+        remedy: "Read the preceding log lines, and search etcd's issue tracker for the error."
+            .to_owned(),
         command: None,
         references: vec!["https://github.com/etcd-io/etcd/issues".to_owned()],
         count: 1,
@@ -85,6 +92,7 @@ fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
 fn for_member(command: &str, identity: &Identity) -> String {
     let plain = |name: &&String| {
         !name.is_empty()
+            && !name.starts_with('-')
             && name
                 .bytes()
                 .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))

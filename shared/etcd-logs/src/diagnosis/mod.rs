@@ -4,9 +4,10 @@
 
 mod diagnose;
 mod finding;
+mod notes;
 mod order;
 mod report;
 mod types;
 
-pub use report::report_text;
-pub use types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Verdict, Window};
+pub use report::{LogsReport, report_text};
+pub use types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window};

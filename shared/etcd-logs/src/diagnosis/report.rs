@@ -5,48 +5,87 @@ use std::fmt::Write as _;
 use base::human::counted;
 
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
+use crate::explain::wrap;
+use crate::saved::MemberLog;
+use crate::scan::Evidence;
 
-/// Functions of a crash that are printed.
-const FUNCTIONS: usize = 4;
+/// What `logs` prints. The worst member's fields are at the top level of the JSON, so that it has the
+/// same shape for one member and for several.
+#[derive(Debug, serde::Serialize)]
+pub struct LogsReport<'m> {
+    /// The member in the worst state.
+    #[serde(flatten)]
+    pub worst: &'m LogDiagnosis,
+    members: &'m [MemberLog],
+}
 
-/// The diagnosis as text for a terminal, without colours. `source` is the file's name.
+impl<'m> LogsReport<'m> {
+    /// The report on `members`, which are sorted worst first. `None` if there are none.
+    pub fn new(members: &'m [MemberLog]) -> Option<Self> {
+        Some(Self {
+            worst: &members.first()?.diagnosis,
+            members,
+        })
+    }
+
+    /// One section for each member.
+    pub fn text(&self) -> String {
+        let section = |log: &MemberLog| {
+            let files = log.files.join(", ");
+            match log.member.as_ref().filter(|_| self.members.len() > 1) {
+                Some(member) => report_text(&log.diagnosis, &format!("{member} ({files})")),
+                None => report_text(&log.diagnosis, &files),
+            }
+        };
+        self.members
+            .iter()
+            .map(section)
+            .collect::<Vec<_>>()
+            .join("\n---\n\n")
+    }
+}
+
+/// The diagnosis as text for a terminal. `source` names the file or member.
 pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     let mut out = String::new();
     headline(&mut out, diagnosis, source);
-    if let Some(cause) = &diagnosis.cause {
-        full(&mut out, cause);
-    }
-    for panic in &diagnosis.panics {
-        if !panic.functions.is_empty() {
-            let shown: Vec<&str> = panic
-                .functions
+    match &diagnosis.cause {
+        Some(cause) => {
+            let function = diagnosis
+                .panics
                 .iter()
-                .take(FUNCTIONS)
-                .map(String::as_str)
-                .collect();
-            let _ = writeln!(out, "  in:       {}", shown.join(" < "));
+                .flat_map(|panic| &panic.functions)
+                .find(|name| {
+                    !["runtime.", "go.uber.org/zap", "panic"]
+                        .iter()
+                        .any(|skipped| name.starts_with(skipped))
+                });
+            in_full(&mut out, cause, function);
         }
+        None if diagnosis.verdict == Verdict::Sound => {
+            out.push_str("\nThe log shows no current problem.\n")
+        }
+        None => {}
     }
-    if let Some(exit) = &diagnosis.exit {
-        let _ = writeln!(out, "  end:      {}", exit.text);
-    }
-    short(
-        &mut out,
-        "Follows from it:",
-        "Seen from here:",
-        diagnosis,
-        &diagnosis.echoes,
-    );
+    list(&mut out, "Related symptoms:", &diagnosis.echoes);
     for other in &diagnosis.others {
-        let _ = writeln!(out);
-        full(&mut out, other);
+        in_full(&mut out, other, None);
     }
-    list(&mut out, "Worth knowing:", &diagnosis.noted);
-    list(&mut out, "Earlier, and over:", &diagnosis.earlier);
-    if let Some(id) = diagnosis.cause.as_ref().map(|cause| &cause.id)
-        && id != "unlisted-fatal"
+    list(&mut out, "Minor findings:", &diagnosis.noted);
+    list(&mut out, "Earlier in the log:", &diagnosis.earlier);
+    for note in &diagnosis.notes {
+        let _ = writeln!(out, "\n{}\n    {}", wrap(&note.text, ""), note.command);
+    }
+    if let Some(cause) = diagnosis
+        .cause
+        .as_ref()
+        .filter(|cause| cause.id != "unlisted-fatal")
     {
-        let _ = writeln!(out, "\nMore: `kubectl etcd-health explain {id}`");
+        let _ = writeln!(
+            out,
+            "\nFor details, run:\n    kubectl etcd-health explain {}",
+            cause.id
+        );
     }
     out
 }
@@ -54,131 +93,107 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
 fn headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     let verdict = match diagnosis.verdict {
         Verdict::Sound => "sound",
+        Verdict::Unknown => "unknown",
         Verdict::Warning => "warning",
         Verdict::Damaged => "damaged",
     };
-    let state = match diagnosis.state {
-        MemberState::Serving => "serving clients",
-        MemberState::Starting => "started, not serving yet",
-        MemberState::Crashed => "ended in an error",
-        MemberState::Stopped => "told to stop",
-        MemberState::Running => "running",
-    };
     let _ = writeln!(out, "{source}: {verdict}");
+    let identity = &diagnosis.identity;
     let who: Vec<String> = [
-        diagnosis
-            .identity
-            .name
-            .as_ref()
-            .map(|name| format!("member {name}")),
-        diagnosis
-            .identity
-            .member_id
-            .as_ref()
-            .map(|id| format!("id {id}")),
-        diagnosis
-            .identity
-            .cluster_id
-            .as_ref()
-            .map(|id| format!("cluster {id}")),
-        diagnosis
-            .identity
-            .version
-            .as_ref()
-            .map(|version| format!("etcd {version}")),
+        ("member", &identity.name),
+        ("ID", &identity.member_id),
+        ("cluster", &identity.cluster_id),
+        ("etcd", &identity.version),
     ]
     .into_iter()
-    .flatten()
+    .filter_map(|(name, value)| Some(format!("{name} {}", value.as_ref()?)))
     .collect();
     if !who.is_empty() {
         let _ = writeln!(out, "  {}", who.join(", "));
     }
     let stats = &diagnosis.window.stats;
-    let mut read = counted(stats.lines, "line");
+    let _ = write!(
+        out,
+        "  recognized {} of {}",
+        stats.recognized_lines,
+        counted(stats.recognized_lines + stats.unrecognized_lines, "line")
+    );
     if let (Some(first), Some(last)) = (stats.first_time, stats.last_time) {
-        let _ = write!(read, " from {first:.0} to {last:.0}");
+        let _ = write!(out, ", from {first:.0} to {last:.0}");
     }
+    out.push_str("\n  ");
     if stats.starts > 0 {
         let _ = write!(
-            read,
-            ", {}, {} ended in an error",
-            counted(stats.starts, "start"),
-            stats.crashes
-        );
-    }
-    let _ = writeln!(out, "  {read}; at the end: {state}");
-    if diagnosis.window.restarting {
-        let _ = writeln!(
             out,
-            "  the log ends in the first lines of a further start; this is about the one before"
+            "{}, {}; ",
+            counted(stats.starts, "start"),
+            counted(stats.crashes, "failure")
         );
     }
-    let _ = writeln!(out);
-    if diagnosis.cause.is_none() {
-        let _ = writeln!(out, "Nothing in it points to trouble now.");
+    let state = match (&diagnosis.exit, diagnosis.state) {
+        (Some(exit), _) => &exit.text,
+        (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
+        (None, MemberState::Starting) => "etcd was not yet serving clients at the end of the log",
+        (None, _) => "the log shows no start or exit",
+    };
+    let _ = writeln!(out, "{state}");
+    if diagnosis.window.restarting {
+        out.push_str("  the log ends during a restart, so this report covers the previous run\n");
     }
 }
 
-fn full(out: &mut String, finding: &Finding) {
-    let _ = writeln!(
-        out,
-        "{} [{}] {}",
-        severity(finding),
-        finding.id,
-        finding.cause
-    );
-    // The first line mostly says more than what it led to.
-    let evidence = &finding.first;
-    let _ = writeln!(out, "  line {}: {}", evidence.line, evidence.text);
+fn in_full(out: &mut String, finding: &Finding, function: Option<&String>) {
+    let _ = writeln!(out, "\n{}", title(finding));
+    // The first line usually says more than the lines that follow from it.
+    let _ = writeln!(out, "  {}: {}", place(&finding.first), finding.first.text);
+    if let Some(function) = function {
+        let _ = writeln!(out, "  in {function}");
+    }
     if finding.count > 1 {
-        let (lines, last) = (counted(finding.count, "line"), finding.last.line);
-        let _ = writeln!(out, "  seen:     {lines}, the last at line {last}");
+        let _ = write!(
+            out,
+            "  seen {} times, last at {}",
+            finding.count,
+            place(&finding.last)
+        );
+        if finding.peers.len() > 1 {
+            let _ = write!(out, ", for peers {}", finding.peers.join(", "));
+        }
+        out.push('\n');
     }
-    if finding.peers.len() > 1 {
-        let _ = writeln!(out, "  peers:    {}", finding.peers.join(", "));
-    }
-    let _ = writeln!(out, "  to do:    {}", finding.remedy);
+    let _ = writeln!(out, "\n{}", wrap(&finding.remedy, "  "));
     if let Some(command) = &finding.command {
-        let _ = writeln!(out, "  command:  {command}");
+        let _ = writeln!(out, "    {command}");
     }
-}
-
-fn short(
-    out: &mut String,
-    with_cause: &str,
-    without: &str,
-    diagnosis: &LogDiagnosis,
-    findings: &[Finding],
-) {
-    list(
-        out,
-        if diagnosis.cause.is_some() {
-            with_cause
-        } else {
-            without
-        },
-        findings,
-    );
 }
 
 fn list(out: &mut String, heading: &str, findings: &[Finding]) {
-    if findings.is_empty() {
-        return;
+    if !findings.is_empty() {
+        let _ = writeln!(out, "\n{heading}");
     }
-    let _ = writeln!(out, "\n{heading}");
     for finding in findings {
         let _ = writeln!(
             out,
-            "  {} [{}] {} ({}, last at line {})",
-            severity(finding),
-            finding.id,
-            finding.cause,
-            counted(finding.count, "line"),
-            finding.last.line
+            "  {} ({}, last at {})",
+            title(finding),
+            counted(finding.count, "time"),
+            place(&finding.last)
         );
     }
 }
 
-fn severity(finding: &Finding) -> &'static str {
-    finding.severity.name()
+fn title(finding: &Finding) -> String {
+    format!(
+        "{} [{}] {}",
+        finding.severity.name(),
+        finding.id,
+        finding.cause
+    )
+}
+
+fn place(evidence: &Evidence) -> String {
+    match &evidence.file {
+        Some(file) => format!("{file}:{}", evidence.line),
+        None => format!("line {}", evidence.line),
+    }
 }

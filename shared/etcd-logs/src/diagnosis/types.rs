@@ -13,6 +13,8 @@ use crate::scan::{Evidence, Identity, LogStats, PanicSeen};
 pub enum Verdict {
     /// Nothing is wrong now.
     Sound,
+    /// No problem was found, but too much of the log was unreadable to rule one out.
+    Unknown,
     /// Something needs a look.
     Warning,
     /// Something does not work.
@@ -20,10 +22,11 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The exit code of `logs`: 0 sound, 3 warning, 4 damaged. (1 is an unreadable log.)
+    /// The exit code of `logs`.
     pub fn exit_code(self) -> u8 {
         match self {
             Self::Sound => 0,
+            Self::Unknown => 1,
             Self::Warning => 3,
             Self::Damaged => 4,
         }
@@ -100,6 +103,15 @@ pub struct Finding {
     pub peers: Vec<String>,
 }
 
+/// Something that the log leaves open.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Note {
+    /// What is open.
+    pub text: String,
+    /// The command that helps to settle it.
+    pub command: String,
+}
+
 /// The part of the log that was judged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Window {
@@ -131,6 +143,9 @@ pub struct LogDiagnosis {
     pub noted: Vec<Finding>,
     /// What was wrong earlier and is over.
     pub earlier: Vec<Finding>,
+    /// What the log cannot show.
+    #[serde(default)]
+    pub notes: Vec<Note>,
     /// The crashes of the life that was judged.
     pub panics: Vec<PanicSeen>,
     /// How the process ended, if it did.

@@ -29,7 +29,7 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     if let Some(command) = &signature.command {
         let _ = writeln!(out, "\n  {}", command.replace("{member}", "NAME"));
     }
-    let _ = writeln!(out, "\nIts texts");
+    let _ = writeln!(out, "\nLog messages");
     for text in &signature.texts {
         let _ = writeln!(out, "  {}", text.pattern.readable());
         let versions = text
@@ -82,20 +82,23 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
 /// What the flags of a signature mean to a reader.
 pub(super) fn notes(signature: &Signature) -> Vec<String> {
     let mut notes = Vec::new();
+    if let Some(remedy) = &signature.rancher_remedy {
+        notes.push(format!("On k3s and RKE2: {remedy}"));
+    }
     if signature.echo {
         notes.push(
-            "It is usually the echo of another trouble, often of another member's.".to_owned(),
+            "This is usually a symptom of another problem, often on another member.".to_owned(),
         );
     }
     if signature.at_least > 1 {
         notes.push(format!(
-            "Fewer than {} such lines are only noted.",
+            "Fewer than {} occurrences are reported as a minor finding.",
             signature.at_least
         ));
     }
     if !signature.explained_by.is_empty() {
         notes.push(format!(
-            "If one of these is found too, that is the cause: {}.",
+            "If the log also shows one of these, it is reported as the cause: {}.",
             signature.explained_by.join(", ")
         ));
     }
@@ -114,10 +117,16 @@ pub(super) fn link(reference: &str) -> Option<String> {
     Some(format!("https://github.com/{repository}/issues/{number}"))
 }
 
-fn wrap(text: &str, indent: &str) -> String {
+/// Wraps prose. A command in backticks stays on one line.
+pub(crate) fn wrap(text: &str, indent: &str) -> String {
     let mut out = String::new();
     let mut used = 0;
-    for word in text.split_whitespace() {
+    let mut in_code = false;
+    let words = text.split(|c| {
+        in_code ^= c == '`';
+        c == ' ' && !in_code
+    });
+    for word in words {
         let length = word.chars().count();
         if used > 0 && used + 1 + length > WIDTH {
             out.push('\n');
@@ -144,7 +153,7 @@ impl TextKind {
             Self::Capnslog => "capnslog",
             Self::ZapMsg => "zap, the whole `msg`",
             Self::Plain => "plain text, no logger",
-            Self::Os => "text of Go, the kernel or the runtime",
+            Self::Os => "from Go, the kernel or the runtime",
         }
     }
 }

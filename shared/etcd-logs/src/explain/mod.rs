@@ -5,5 +5,6 @@
 mod entry;
 mod markdown;
 
+pub(crate) use entry::wrap;
 pub use entry::{explain, explain_list};
 pub use markdown::catalogue_markdown;

@@ -1,43 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::parse::Parsed;
-use crate::line::{Format, Level};
-
-/// How the first lines of a Go crash begin. The message keeps these words: they are part of
-/// what people search for.
-const HEADS: &[&str] = &[
-    "panic: ",
-    "fatal error: ",
-    "[signal ",
-    "unexpected fault address ",
-    "runtime: out of memory",
-];
-
-/// A Go crash and the goroutine traces behind it.
-pub(super) fn parse(line: &str) -> Option<Parsed> {
-    // A panic that is raised again while another unwinds is indented.
-    let text = line.trim_start_matches('\t');
-    if HEADS.iter().any(|head| text.starts_with(head)) {
-        return Some(Parsed {
-            level: Some(Level::Panic),
-            ..Parsed::new(Format::GoPanic, text)
-        });
-    }
-    is_trace(line).then(|| Parsed::new(Format::GoTrace, line))
+/// Whether the line is one of the first lines of a Go crash.
+pub(super) fn is_crash(line: &str) -> bool {
+    [
+        "panic: ",
+        "fatal error: ",
+        "[signal ",
+        "unexpected fault address ",
+        "runtime: out of memory",
+    ]
+    .iter()
+    .any(|head| line.starts_with(head))
 }
 
-/// Whether the line belongs to a goroutine trace: its head, a call, or a file below a call.
-fn is_trace(line: &str) -> bool {
-    if line.starts_with("goroutine ") && line.ends_with("]:") || line.starts_with("created by ") {
-        return true;
-    }
-    if let Some(file) = line.strip_prefix('\t') {
-        return file.contains(".go:") || file.contains(".s:");
-    }
-    // `go.etcd.io/bbolt.(*DB).freepages.func2(0xc0001, …)`
-    line.ends_with(')')
-        && line.split_once('(').is_some_and(|(name, _)| {
-            !name.is_empty() && !name.contains(' ') && (name.contains('.') || name == "panic")
+/// Whether the line belongs to a goroutine trace: its heading, a call, or the location of a call.
+pub(super) fn is_trace(line: &str) -> bool {
+    let is_function = |name: &str| !name.contains(' ') && (name.contains('.') || name == "panic");
+    line.starts_with("goroutine ") && line.ends_with("]:")
+        || line.starts_with("created by ")
+        || is_source_location(line)
+        || line.ends_with(')')
+            && line
+                .split_once('(')
+                .is_some_and(|(name, _)| is_function(name))
+}
+
+/// `go.etcd.io/bbolt/db.go:1003 +0xed`
+pub(crate) fn is_source_location(line: &str) -> bool {
+    let line = line.trim_start();
+    let (place, rest) = line.split_once(' ').unwrap_or((line, "+0x"));
+    rest.starts_with("+0x")
+        && place.rsplit_once(':').is_some_and(|(file, number)| {
+            (file.ends_with(".go") || file.ends_with(".s")) && number.parse::<u32>().is_ok()
         })
 }
 
@@ -46,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn traces_are_told_from_text() {
+    fn traces_are_distinguished_from_text() {
         for line in [
             "goroutine 1 [running]:",
             "go.etcd.io/bbolt.(*DB).freepages.func2(0xc00013c240)",
@@ -55,14 +49,10 @@ mod tests {
             "sync.(*Once).Do(...)",
             "created by go.etcd.io/bbolt.(*DB).freepages",
         ] {
-            assert_eq!(
-                parse(line).map(|p| p.format),
-                Some(Format::GoTrace),
-                "{line}"
-            );
+            assert!(is_trace(line), "{line}");
         }
         for line in ["Usage:", "exit (code 2)", "Killed", ""] {
-            assert!(parse(line).is_none(), "{line}");
+            assert!(!is_trace(line), "{line}");
         }
     }
 }

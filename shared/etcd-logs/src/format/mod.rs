@@ -1,24 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The formats a line can be written in: one file each and the list below.
+//! The formats that etcd writes. Every line gets a cheap [`Head`]; only lines that may matter are
+//! parsed into a [`Record`].
 
-mod capnslog;
 mod go_crash;
-mod go_log;
-mod parse;
+mod head;
+pub(crate) mod json;
+mod record;
 mod time;
-mod zap_console;
-mod zap_json;
 
-pub use parse::parse_line;
-pub(crate) use parse::{Parsed, parse_unwrapped};
-pub(crate) use time::rfc3339;
-
-/// Every format, tried in this order; what none knows is plain text.
-const FORMATS: &[fn(&str) -> Option<Parsed>] = &[
-    zap_json::parse,
-    capnslog::parse,
-    zap_console::parse,
-    go_log::parse,
-    go_crash::parse,
-];
+pub(crate) use go_crash::is_source_location;
+pub(crate) use head::Head;
+pub(crate) use record::Record;
+pub use record::parse_line;
+pub(crate) use time::{rfc3339, time_of_day};

@@ -1,29 +1,116 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+//! Every line's time is needed to detect the order of a log. A general parser costs more than all
+//! other work on a routine line, so the one fixed layout that loggers use is parsed here.
 
-/// An RFC 3339 time, also with zap's zone without a colon (`+0200`).
+use jiff::Timestamp;
+
+/// A time with a zone that makes up all of `text`. zap omits the colon in the zone (`+0200`).
 pub(crate) fn rfc3339(text: &str) -> Option<Timestamp> {
-    text.parse().ok()
+    let (time, rest) = leading_time(text.as_bytes())?;
+    let has_zone = text.get(19..)?.contains(['Z', '+', '-']);
+    (rest.is_empty() && has_zone).then_some(time)
 }
 
 /// Seconds since the epoch with a fraction, as zap writes them before it is configured.
-pub(super) fn epoch(seconds: f64) -> Option<Timestamp> {
-    let micros = (seconds * 1e6).round();
-    // Beyond this range the conversion below would saturate.
-    if !micros.is_finite() || micros.abs() > 1e17 {
-        return None;
-    }
-    Timestamp::from_microsecond(micros as i64).ok()
+pub(super) fn epoch(text: &[u8]) -> Option<Timestamp> {
+    let seconds: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
+    Timestamp::from_microsecond((seconds * 1e6).round() as i64).ok()
 }
 
-/// A date and a time of day without a zone, taken as UTC: what a container's clock shows.
-pub(super) fn without_zone(date: &str, time: &str) -> Option<Timestamp> {
-    let civil: DateTime = format!("{}T{time}", date.replace('/', "-")).parse().ok()?;
-    civil
-        .to_zoned(TimeZone::UTC)
-        .ok()
-        .map(|zoned| zoned.timestamp())
+/// The seconds since midnight of a leading `HH:MM:SS`.
+#[inline]
+pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
+    let &[h, hh, b':', m, mm, b':', s, ss, ..] = text else {
+        return None;
+    };
+    Some(two(h, hh)? * 3600 + two(m, mm)? * 60 + two(s, ss)?)
+}
+
+/// The date and time at the start of `text`, and what follows. Without a zone, UTC is assumed.
+#[inline]
+pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
+    let (start, mut rest) = text.split_first_chunk::<19>()?;
+    let &[
+        c,
+        cc,
+        y,
+        yy,
+        b'-' | b'/',
+        m,
+        mm,
+        b'-' | b'/',
+        d,
+        dd,
+        b'T' | b' ',
+        ref clock @ ..,
+    ] = start
+    else {
+        return None;
+    };
+    let days = days_since_epoch(two(c, cc)? * 100 + two(y, yy)?, two(m, mm)?, two(d, dd)?)?;
+    let mut seconds = days * 86_400 + i64::from(time_of_day(clock)?);
+    let mut nanos = 0;
+    if let [b'.', fraction @ ..] = rest {
+        rest = fraction;
+        for unit in [
+            100_000_000,
+            10_000_000,
+            1_000_000,
+            100_000,
+            10_000,
+            1000,
+            100,
+            10,
+            1,
+        ] {
+            let [digit @ b'0'..=b'9', after @ ..] = rest else {
+                break;
+            };
+            nanos += i32::from(digit - b'0') * unit;
+            rest = after;
+        }
+    }
+    match rest {
+        [b'Z', after @ ..] => rest = after,
+        [sign @ (b'+' | b'-'), h, hh, b':', m, mm, after @ ..]
+        | [sign @ (b'+' | b'-'), h, hh, m, mm, after @ ..] => {
+            let offset = i64::from(two(*h, *hh)? * 3600 + two(*m, *mm)? * 60);
+            seconds += if *sign == b'+' { -offset } else { offset };
+            rest = after;
+        }
+        _ => {}
+    }
+    Some((Timestamp::new(seconds, nanos).ok()?, rest))
+}
+
+#[inline]
+fn two(tens: u8, ones: u8) -> Option<u32> {
+    (tens.is_ascii_digit() && ones.is_ascii_digit())
+        .then(|| u32::from((tens - b'0') * 10 + (ones - b'0')))
+}
+
+#[inline]
+fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<i64> {
+    const BEFORE_MONTH: [u32; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
+    let before = BEFORE_MONTH.get(month.checked_sub(1)? as usize)?;
+    let past = year.checked_sub(u32::from(month <= 2))?;
+    let leap_days = past / 4 - past / 100 + past / 400;
+    Some(i64::from(year * 365 + leap_days + before + day) - 719_528)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_agree_with_jiff() {
+        for step in 0..5000 {
+            let time = Timestamp::new(step * 987_653, (step * 199_999) as i32).unwrap();
+            for zone in ["Z", "+0530", "-08:00"] {
+                let text = time.to_string().replace('Z', zone);
+                assert_eq!(rfc3339(&text), Some(text.parse().unwrap()), "{text}");
+            }
+        }
+    }
 }

@@ -74,6 +74,10 @@ pub enum Wrapper {
     K0s,
     /// `docker logs --timestamps`, `kubectl logs --timestamps` or `--prefix`, docker compose.
     Prefix,
+    /// A message of k3s or RKE2 itself.
+    Logrus,
+    /// An entry of a JSON, CSV or journal export.
+    Export,
 }
 
 /// A line of a log, taken apart.
@@ -95,20 +99,4 @@ pub struct LogLine {
     pub format: Format,
     /// The innermost wrapper that was taken off.
     pub wrapper: Option<Wrapper>,
-}
-
-impl LogLine {
-    /// The first of `names` that is a field of this line.
-    pub fn field(&self, names: &[&str]) -> Option<&str> {
-        names
-            .iter()
-            .find_map(|name| self.fields.get(*name).map(String::as_str))
-    }
-
-    /// Whether the process cannot live on after this line.
-    pub fn is_terminal(&self) -> bool {
-        self.format == Format::GoPanic
-            || self.level.is_some_and(|level| level >= Level::Panic)
-                && self.format != Format::GoTrace
-    }
 }

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+use base::human::controls_terminal;
+
 /// The longest piece of a log line that is shown, in characters.
 const SHOWN_CHARS: usize = 400;
 
@@ -36,8 +39,14 @@ pub(crate) fn shown(text: &str) -> String {
     let mut out: String = text
         .chars()
         .take(SHOWN_CHARS)
-        .map(|c| if c == '\t' { ' ' } else { c })
-        .map(|c| if c.is_control() { '\u{fffd}' } else { c })
+        .map(|c| {
+            if matches!(c, '\t' | '\n' | '\r') {
+                ' '
+            } else {
+                c
+            }
+        })
+        .map(|c| if controls_terminal(c) { '\u{fffd}' } else { c })
         .collect();
     if text.chars().nth(SHOWN_CHARS).is_some() {
         out.push('…');

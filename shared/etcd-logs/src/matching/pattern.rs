@@ -6,12 +6,18 @@
 
 use std::str::FromStr;
 
+use memchr::memmem::{self, Finder};
 use thiserror::Error;
 
 use crate::line::prefix;
 
 /// The farthest the next literal may be behind an open gap, in bytes.
 const GAP_BYTES: usize = 16 * 1024;
+
+/// How much of a message or field is searched.
+pub(crate) const SEARCHED_BYTES: usize = 256 * 1024;
+/// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
+const ATTEMPTS: usize = 256;
 
 /// What a gap may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,13 +51,15 @@ enum Piece {
 }
 
 /// A text with typed gaps: `page {page:int}: multiple references`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Pattern {
+    /// Searches for the first literal.
+    first: Box<Finder<'static>>,
     pieces: Vec<Piece>,
 }
 
-/// What the gaps of a pattern held, by name.
-pub(crate) type Captures = Vec<(String, String)>;
+/// Receives the name and content of each gap of a successful match, last gap first.
+pub(crate) type Capture<'c, 'p> = &'c mut dyn FnMut(&'p str, &str);
 
 /// A mistake in a text of the catalogue.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -99,7 +107,9 @@ impl FromStr for Pattern {
         let adjacent = pieces
             .windows(2)
             .any(|pair| matches!(pair, [first, Piece::Gap { .. }] if open(first)));
-        let pattern = Self { pieces };
+        let first =
+            Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
+        let pattern = Self { first, pieces };
         if adjacent || pattern.key().len() < 4 {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
@@ -133,8 +143,8 @@ fn piece(inside: &str) -> Result<Piece, PatternError> {
 impl Pattern {
     /// The longest piece of text that stands in every match in the same bytes whether or not the
     /// line is inside JSON, whose writer escapes quotes, backslashes and `<>&`.
-    pub(crate) fn key(&self) -> &str {
-        self.literals()
+    pub fn key(&self) -> &str {
+        literals(&self.pieces)
             .flat_map(|literal| literal.split(['"', '\\', '<', '>', '&', '\t', '\n']))
             .max_by_key(|run| run.len())
             .unwrap_or_default()
@@ -159,52 +169,51 @@ impl Pattern {
             .collect()
     }
 
-    /// The gaps of the first match anywhere in `text`.
-    pub(crate) fn find(&self, text: &str) -> Option<Captures> {
-        self.starts(text)
-            .find_map(|start| self.match_at(text, start).map(|(captures, _)| captures))
-    }
-
-    /// The gaps if the pattern is all of `text`.
-    pub(crate) fn find_whole(&self, text: &str) -> Option<Captures> {
-        let (captures, end) = self.match_at(text, 0)?;
-        (end == text.len()).then_some(captures)
-    }
-
-    fn literals(&self) -> impl Iterator<Item = &str> {
-        self.pieces.iter().filter_map(|piece| match piece {
-            Piece::Literal(literal) | Piece::Named { literal, .. } => Some(literal.as_str()),
-            Piece::Gap { .. } => None,
-        })
-    }
-
-    /// Where a match can begin.
-    fn starts<'t>(&'t self, text: &'t str) -> impl Iterator<Item = usize> + 't {
-        let first = self.literals().next().unwrap_or_default();
-        let leading = match self.pieces.first() {
-            Some(Piece::Gap { gap, .. }) => Some(*gap),
-            _ => None,
+    /// Whether the pattern occurs in `text`.
+    pub(crate) fn find<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
+        let text = prefix(text, SEARCHED_BYTES);
+        let mut search = Search {
+            whole: false,
+            attempts: ATTEMPTS,
+            capture,
         };
-        text.match_indices(first).map(move |(at, _)| match leading {
-            // A gap in front of the first literal reaches back as far as it can.
-            Some(gap) => {
-                let before = text.get(..at).unwrap_or_default();
-                before
-                    .char_indices()
-                    .rev()
-                    .take_while(|(_, c)| gap.may_hold(*c))
-                    .last()
-                    .map_or(at, |(start, _)| start)
+        let mut from = 0;
+        while let Some(found) = self.first.find(&text.as_bytes()[from..])
+            && search.attempts > 0
+        {
+            let at = from + found;
+            let start = match self.pieces.first() {
+                // A gap in front of the first literal reaches back as far as it can.
+                Some(Piece::Gap { gap, .. }) => {
+                    text[..at].trim_end_matches(|c| gap.may_hold(c)).len()
+                }
+                _ => at,
+            };
+            if search.follow(&self.pieces, &text[start..]).is_some() {
+                return true;
             }
-            None => at,
-        })
+            from = at + 1;
+        }
+        false
     }
 
-    fn match_at(&self, text: &str, start: usize) -> Option<(Captures, usize)> {
-        let mut captures = Vec::new();
-        let end = follow(&self.pieces, text, start, &mut captures)?;
-        Some((captures, end))
+    /// Whether the pattern is all of `text`.
+    pub(crate) fn find_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
+        Search {
+            whole: true,
+            attempts: ATTEMPTS,
+            capture,
+        }
+        .follow(&self.pieces, text)
+        .is_some()
     }
+}
+
+fn literals(pieces: &[Piece]) -> impl Iterator<Item = &str> {
+    pieces.iter().filter_map(|piece| match piece {
+        Piece::Literal(literal) | Piece::Named { literal, .. } => Some(literal.as_str()),
+        Piece::Gap { .. } => None,
+    })
 }
 
 impl Gap {
@@ -213,7 +222,9 @@ impl Gap {
             Self::Int => c.is_ascii_digit() || c == '-',
             Self::Hex => c.is_ascii_hexdigit() || c == 'x',
             Self::Word => !c.is_whitespace(),
-            Self::Duration => c.is_ascii_digit() || ".-hmsnuµ".contains(c),
+            Self::Duration => {
+                c.is_ascii_digit() || matches!(c, '.' | '-' | 'h' | 'm' | 's' | 'n' | 'u' | 'µ')
+            }
             Self::Quoted | Self::Any => true,
         }
     }
@@ -235,56 +246,55 @@ impl Gap {
     }
 }
 
-/// Matches `pieces` at `at` and gives the end. Open gaps try the nearest literal first.
-fn follow(pieces: &[Piece], text: &str, at: usize, captures: &mut Captures) -> Option<usize> {
-    let Some((piece, later)) = pieces.split_first() else {
-        return Some(at);
-    };
-    let rest = text.get(at..)?;
-    match piece {
-        Piece::Literal(literal) => {
-            rest.starts_with(literal.as_str()).then_some(())?;
-            follow(later, text, at + literal.len(), captures)
-        }
-        Piece::Named { name, literal } => {
-            rest.starts_with(literal.as_str()).then_some(())?;
-            captures.push((name.clone(), literal.clone()));
-            follow(later, text, at + literal.len(), captures)
-        }
-        Piece::Gap {
-            name,
-            gap: gap @ (Gap::Any | Gap::Word),
-        } => {
-            let limit = match gap {
-                Gap::Word => gap.end(rest)?,
-                _ => prefix(rest, GAP_BYTES).len(),
-            };
-            let Some(Piece::Literal(next)) = later.first() else {
-                captures.push((name.clone(), rest.get(..limit)?.to_owned()));
-                return follow(later, text, at + limit, captures);
-            };
-            let searched = prefix(rest, limit + next.len());
-            for (length, _) in searched.match_indices(next.as_str()) {
-                let known = captures.len();
-                captures.push((name.clone(), rest.get(..length)?.to_owned()));
-                if let Some(end) = follow(later, text, at + length, captures) {
-                    return Some(end);
-                }
-                captures.truncate(known);
+struct Search<'c, 'p> {
+    whole: bool,
+    attempts: usize,
+    capture: Capture<'c, 'p>,
+}
+
+impl<'p> Search<'_, 'p> {
+    /// Matches `pieces` at the start of `text`. Open gaps try the nearest literal first.
+    fn follow(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
+        self.attempts = self.attempts.checked_sub(1)?;
+        let Some((piece, later)) = pieces.split_first() else {
+            return (!self.whole || text.is_empty()).then_some(());
+        };
+        let (name, held) = match piece {
+            Piece::Literal(literal) => {
+                return self.follow(later, text.strip_prefix(literal.as_str())?);
             }
-            None
-        }
-        Piece::Gap { name, gap } => {
-            let length = gap.end(rest)?;
-            let held = rest.get(..length)?;
-            let held = if *gap == Gap::Quoted {
-                held.trim_matches('"')
-            } else {
-                held
-            };
-            captures.push((name.clone(), held.to_owned()));
-            follow(later, text, at + length, captures)
-        }
+            Piece::Named { name, literal } => {
+                self.follow(later, text.strip_prefix(literal.as_str())?)?;
+                (name, literal.as_str())
+            }
+            Piece::Gap { name, gap } => {
+                let near = prefix(text, GAP_BYTES);
+                let limit = if *gap == Gap::Any {
+                    near.len()
+                } else {
+                    gap.end(near)?
+                };
+                let length = match (gap, later.first()) {
+                    (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
+                        memmem::find_iter(prefix(text, limit + next.len()).as_bytes(), next)
+                            .take(self.attempts)
+                            .find(|length| self.follow(later, &text[*length..]).is_some())?
+                    }
+                    _ => self.follow(later, &text[limit..]).map(|()| limit)?,
+                };
+                let held = &text[..length];
+                (
+                    name,
+                    if *gap == Gap::Quoted {
+                        held.trim_matches('"')
+                    } else {
+                        held
+                    },
+                )
+            }
+        };
+        (self.capture)(name, held);
+        Some(())
     }
 }
 
@@ -293,10 +303,17 @@ mod tests {
     use super::*;
 
     fn found(pattern: &str, text: &str) -> Option<Vec<(String, String)>> {
-        pattern.parse::<Pattern>().unwrap().find(text)
+        let mut all = Vec::new();
+        pattern
+            .parse::<Pattern>()
+            .unwrap()
+            .find(text, &mut |name, value| {
+                all.insert(0, (name.to_owned(), value.to_owned()))
+            })
+            .then_some(all)
     }
 
-    fn pairs(pairs: &[(&str, &str)]) -> Option<Captures> {
+    fn pairs(pairs: &[(&str, &str)]) -> Option<Vec<(String, String)>> {
         Some(
             pairs
                 .iter()
@@ -345,12 +362,12 @@ mod tests {
     #[test]
     fn mistakes_are_named() {
         assert_eq!(
-            "a {b".parse::<Pattern>(),
-            Err(PatternError::Unclosed("a {b".into()))
+            "a {b".parse::<Pattern>().err(),
+            Some(PatternError::Unclosed("a {b".into()))
         );
         assert_eq!(
-            "abcd {b:num}".parse::<Pattern>(),
-            Err(PatternError::UnknownGap("num".into()))
+            "abcd {b:num}".parse::<Pattern>().err(),
+            Some(PatternError::UnknownGap("num".into()))
         );
         assert!("{a}{b} long literal".parse::<Pattern>().is_err());
         assert!("{a:int}".parse::<Pattern>().is_err());

@@ -1,133 +1,134 @@
 // SPDX-License-Identifier: Apache-2.0
-/// Slots of the hash table; a power of two.
-const SLOTS: usize = 1 << 14;
 
-/// Finds which of many keys occur in a line, in one pass over its bytes: every four bytes are
-/// looked up in a small hash table, and only where it answers the whole key is compared.
-///
-/// A log of etcd is nearly all lines that no signature matches; this keeps them from being
-/// parsed at all.
+use std::sync::OnceLock;
+
+use aho_corasick::automaton::{Automaton, StateID};
+use aho_corasick::dfa::DFA;
+use aho_corasick::nfa::noncontiguous::NFA;
+use aho_corasick::{Anchored, BuildError};
+
+/// Only the end of a longer key is searched for, which keeps the automaton small.
+const KEY_BYTES: usize = 28;
+/// Text of this size pays for building the DFA.
+const DFA_FROM_BYTES: usize = 128 * 1024;
+
+/// Finds the catalogue's literals, so that lines without any need not be parsed.
 #[derive(Debug)]
 pub(crate) struct Prefilter {
-    /// Bit set per slot, so that the common miss touches two kilobytes only.
-    bits: Vec<u64>,
-    /// Per slot the keys whose chosen four bytes hash to it.
-    slots: Vec<Vec<Entry>>,
+    nfa: NFA,
+    dfa: OnceLock<Option<DFA>>,
 }
 
-#[derive(Debug, Clone)]
-struct Entry {
-    key: Vec<u8>,
-    /// Where in the key the four hashed bytes stand.
-    offset: usize,
-    /// What to report.
-    id: usize,
+/// A literal found in a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Occurrence {
+    /// The offset of its last byte.
+    pub(crate) end: usize,
+    /// Its position in the list of keys.
+    pub(crate) key: usize,
 }
 
 impl Prefilter {
-    /// A filter for `(id, key)` pairs; a key has at least four bytes.
-    pub(crate) fn new<'k>(keys: impl IntoIterator<Item = (usize, &'k str)>) -> Self {
-        let mut filter = Self {
-            bits: vec![0; SLOTS / 64],
-            slots: vec![Vec::new(); SLOTS],
-        };
-        for (id, key) in keys {
-            let key = key.as_bytes().to_vec();
-            let Some((offset, slot)) = key
-                .windows(4)
-                .enumerate()
-                .max_by_key(|(_, window)| window.iter().map(|b| rarity(*b)).sum::<u32>())
-                .and_then(|(offset, window)| Some((offset, slot(window)?)))
-            else {
-                continue;
-            };
-            if let (Some(bits), Some(entries)) =
-                (filter.bits.get_mut(slot / 64), filter.slots.get_mut(slot))
-            {
-                *bits |= 1 << (slot % 64);
-                entries.push(Entry { key, offset, id });
-            }
-        }
-        filter
+    pub(crate) fn new(keys: &[&str]) -> Result<Self, BuildError> {
+        let ends = keys.iter().map(|key| {
+            key.as_bytes()
+                .split_at(key.len().saturating_sub(KEY_BYTES))
+                .1
+        });
+        Ok(Self {
+            nfa: NFA::builder().prefilter(false).build(ends)?,
+            dfa: OnceLock::new(),
+        })
     }
 
-    /// Adds the ids of all keys in `line` to `found`, each once, in no order.
-    pub(crate) fn candidates(&self, line: &[u8], found: &mut Vec<usize>) {
-        found.clear();
-        let mut word = 0;
-        for (end, byte) in line.iter().enumerate() {
-            word = word >> 8 | u32::from(*byte) << 24;
-            let slot = slot_of(word);
-            if self
-                .bits
-                .get(slot / 64)
-                .is_none_or(|bits| bits & (1 << (slot % 64)) == 0)
-            {
-                continue;
-            }
-            for entry in self.slots.get(slot).into_iter().flatten() {
-                // The word ends here, so the key begins its offset and three bytes before.
-                let begins = end.checked_sub(entry.offset + 3);
-                let fits = begins
-                    .and_then(|at| line.get(at..))
-                    .is_some_and(|rest| rest.starts_with(&entry.key));
-                if fits && !found.contains(&entry.id) {
-                    found.push(entry.id);
-                }
-            }
+    /// Every occurrence of every key in `text`, in order. Some may be listed twice.
+    pub(crate) fn search(&self, text: &[u8]) -> Vec<Occurrence> {
+        if text.len() >= DFA_FROM_BYTES {
+            self.dfa
+                .get_or_init(|| DFA::builder().build_from_noncontiguous(&self.nfa).ok());
+        }
+        match self.dfa.get() {
+            Some(Some(dfa)) => search(dfa, text),
+            _ => search(&self.nfa, text),
         }
     }
 }
 
-/// The slot of a key's four bytes.
-fn slot(window: &[u8]) -> Option<usize> {
-    let four: [u8; 4] = window.try_into().ok()?;
-    Some(slot_of(u32::from_le_bytes(four)))
+/// Each step of an automaton waits for the memory load of the previous step. Walking four parts of
+/// the text at once lets the processor overlap those loads.
+fn search(automaton: &impl Automaton, text: &[u8]) -> Vec<Occurrence> {
+    let Ok(start) = automaton.start_state(Anchored::No) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    let mut step = |state: &mut StateID, byte: &u8| {
+        *state = automaton.next_state(Anchored::No, *state, *byte);
+        if automaton.is_special(*state) {
+            note(
+                automaton,
+                *state,
+                std::ptr::from_ref(byte).addr() - text.as_ptr().addr(),
+                &mut found,
+            );
+        }
+    };
+    let part = text.len() / 4;
+    let from = |number: usize| text.split_at(number * part).1;
+    let [mut s0, mut s1, mut s2, mut s3] = [start; 4];
+    for (((b0, b1), b2), b3) in text
+        .split_at(part)
+        .0
+        .iter()
+        .zip(from(1))
+        .zip(from(2))
+        .zip(from(3))
+    {
+        step(&mut s0, b0);
+        step(&mut s1, b1);
+        step(&mut s2, b2);
+        step(&mut s3, b3);
+    }
+    // Each walk continues into the next part, for keys that span the boundary.
+    for (number, mut state) in (1..).zip([s0, s1, s2, s3]) {
+        for byte in from(number).iter().take(KEY_BYTES) {
+            step(&mut state, byte);
+        }
+    }
+    found.sort_unstable_by_key(|found| found.end);
+    found
 }
 
-/// Knuth's multiplicative hash: the high bits depend on all four bytes.
-fn slot_of(word: u32) -> usize {
-    (word.wrapping_mul(2_654_435_761) >> (32 - 14)) as usize
-}
-
-/// How seldom a byte is in logs, roughly: the rarer the hashed bytes, the fewer the false alarms.
-fn rarity(byte: u8) -> u32 {
-    match byte {
-        b'e' | b't' | b'a' | b'r' | b's' | b'i' | b'o' | b'n' | b' ' | b'0'..=b'9' => 0,
-        b'd' | b'c' | b'l' | b'm' | b'p' | b'u' | b'-' | b'.' | b':' | b'/' => 1,
-        _ => 3,
+#[cold]
+fn note(automaton: &impl Automaton, state: StateID, end: usize, found: &mut Vec<Occurrence>) {
+    if automaton.is_match(state) {
+        for index in 0..automaton.match_len(state) {
+            found.push(Occurrence {
+                end,
+                key: automaton.match_pattern(state, index).as_usize(),
+            });
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn every_key_is_found_wherever_it_stands() {
-        let keys = [
-            "multiple references",
-            "wal: crc mismatch",
-            "Killed",
-            "crc mismatch",
-        ];
-        let filter = Prefilter::new(keys.iter().copied().enumerate());
-        let mut found = Vec::new();
-        for (id, key) in keys.iter().enumerate() {
-            for line in [
-                (*key).to_owned(),
-                format!("x{key}"),
-                format!("{key}x"),
-                format!("ab {key} cd"),
-            ] {
-                filter.candidates(line.as_bytes(), &mut found);
-                assert!(found.contains(&id), "{line}");
+    fn overlapping_keys_are_found_at_every_offset_by_both_automata() {
+        let long = "a key that is longer than the limit: crc mismatch";
+        let filter = Prefilter::new(&[long, "Killed", "crc mismatch"]).unwrap();
+        for _ in 0..2 {
+            for (before, after) in (0..120).flat_map(|before| [(before, 0), (before, 120 - before)])
+            {
+                let text = format!("{}{long}{}", "x".repeat(before), "y".repeat(after));
+                let end = before + long.len() - 1;
+                let found = BTreeSet::from_iter(filter.search(text.as_bytes()));
+                assert_eq!(found, [0, 2].map(|key| Occurrence { end, key }).into());
             }
+            assert_eq!(filter.search(&vec![b'x'; DFA_FROM_BYTES]), []);
         }
-        filter.candidates(b"wal: crc mismatch and Killed", &mut found);
-        found.sort_unstable();
-        assert_eq!(found, [1, 2, 3]);
-        filter.candidates(b"wal", &mut found);
-        assert_eq!(found, [] as [usize; 0]);
     }
 }

@@ -2,37 +2,98 @@
 
 use super::life::Life;
 use super::matches::{captured, find};
-use super::scanner::Scanner;
-use crate::catalogue::{EventKind, OverWhen, version_numbers};
-use crate::line::{LogLine, shown};
+use super::scanner::{Line, OtherMember, Scanner};
+use crate::catalogue::{EventKind, OverWhen, Searched, version_numbers};
+use crate::format::Record;
+use crate::line::{Format, shown};
 
 impl Scanner<'_> {
-    /// What a line with a text of `event` does to the life that is being read.
-    pub(super) fn event(&mut self, event: usize, text: usize, line: &LogLine) {
+    /// Whether a candidate is a routine event that has been seen before and has nothing to end.
+    #[inline]
+    pub(super) fn changes_nothing(&self, candidate: Searched) -> bool {
+        let Searched::Event(event, _) = candidate else {
+            return false;
+        };
+        self.catalogue
+            .event(event)
+            .is_some_and(|event| event.event == EventKind::Consistent)
+            && self.life.now.0.is_empty()
+            && self
+                .life
+                .events
+                .iter()
+                .any(|(event, _)| *event == OverWhen::Consistent)
+    }
+
+    /// Compares the member ID or name in a line with those of the previous lines.
+    pub(super) fn other_member(
+        &mut self,
+        line: &Line<'_>,
+        record: &Record<'_>,
+    ) -> Option<OtherMember> {
+        // etcd logs the ID 0 until it knows its own.
+        if let Some(id) = record
+            .field("local-member-id")
+            .filter(|id| id != "0" && id.len() <= 16)
+            && *self.life.member_id.get_or_insert_with(|| id.to_string()) != id
+        {
+            return Some(OtherMember::Id(id.into_owned()));
+        }
+        let known = self.identity.name.as_ref()?;
+        line.candidates.iter().find_map(|candidate| {
+            let Searched::Event(event, text) = *candidate else {
+                return None;
+            };
+            let event = self
+                .catalogue
+                .event(event)
+                .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
+            let name = captured(event.texts.get(text..=text)?, record).remove("name")?;
+            (shown(&name) != *known).then_some(OtherMember::Name)
+        })
+    }
+
+    /// Applies an event to the current run if `record` contains its text, and returns whether it does.
+    pub(super) fn event(
+        &mut self,
+        event: usize,
+        text: usize,
+        number: u64,
+        record: &Record<'_>,
+    ) -> bool {
         let catalogue = self.catalogue;
         let Some(event) = catalogue.event(event) else {
-            return;
+            return false;
         };
-        let Some(text) = event.texts.get(text) else {
-            return;
+        let Some(text) = event
+            .texts
+            .get(text)
+            .filter(|text| find(text, record, None, &mut |_, _| ()))
+        else {
+            return false;
         };
-        let Some(captures) = find(text, line, None) else {
-            return;
-        };
-        self.matched = true;
-        let said = captured(captures, line);
+        let said = captured(std::slice::from_ref(text), record);
         let peer = said.get("peer").map(String::as_str);
+        self.bare_messages |= record.head.format == Format::Plain
+            && text.pattern.find_whole(&record.message, &mut |_, _| ())
+            && event.event != EventKind::Datastore;
         match event.event {
-            EventKind::Start => self.start(event.step),
+            EventKind::Start => self.start(event.step, number),
             EventKind::Ready => {
                 self.life.end(catalogue, OverWhen::Ready, None);
-                self.life.summary.ready_line = Some(self.stats.lines);
-                self.life.summary.terminal = None;
+                self.life.become_ready(number, self.time);
+            }
+            EventKind::Defragmented => self.life.end(catalogue, OverWhen::Defragmented, None),
+            EventKind::Consistent => self.life.end(catalogue, OverWhen::Consistent, None),
+            EventKind::Datastore => {
+                self.life.end(catalogue, OverWhen::Datastore, None);
+                // The test that succeeded includes clearing the alarms.
+                self.life.end(catalogue, OverWhen::Defragmented, None);
             }
             EventKind::Leader => self.life.end(catalogue, OverWhen::Leader, None),
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
-                    self.life.connect(peer, line.time);
+                    self.life.connect(peer, self.time);
                 }
                 self.life.end(catalogue, OverWhen::Peer, peer.or(Some("")));
             }
@@ -40,6 +101,10 @@ impl Scanner<'_> {
             EventKind::Shutdown => {
                 let signal = said.get("signal").map_or("unknown", String::as_str);
                 self.life.summary.signal = Some(shown(signal));
+                self.life.summary.served_seconds = self
+                    .time
+                    .zip(self.life.ready_time)
+                    .map(|(now, ready)| now.duration_since(ready).as_secs());
             }
             EventKind::Identity => {}
         }
@@ -60,23 +125,19 @@ impl Scanner<'_> {
                 self.life.version = Some(version);
             }
         }
+        true
     }
 
-    /// A line of a start: the next of the same start, or the first of a new one.
-    fn start(&mut self, step: u8) {
-        let life = &self.life;
-        let lived = life.summary.ready_line.is_some() || life.summary.terminal.is_some();
-        if life.step > 0 && step > life.step && !lived {
-            self.life.step = step;
-            return;
-        }
-        let begun = life.step > 0 || lived || life.summary.last_line > 1 && self.stats.lines > 1;
-        self.stats.starts += 1;
-        let mut fresh = Life::new(self.stats.starts, self.stats.lines);
-        fresh.step = step;
-        let old = std::mem::replace(&mut self.life, fresh);
-        if begun {
+    /// Continues the start that is in progress, or begins a new run.
+    fn start(&mut self, step: u8, number: u64) {
+        if !self.life.continues_with(step) {
+            if self.stats.starts == 0 {
+                self.first_step = step;
+            }
+            self.stats.starts += 1;
+            let old = std::mem::replace(&mut self.life, Life::new(self.stats.starts, number));
             self.retire(old);
         }
+        self.life.step = step;
     }
 }

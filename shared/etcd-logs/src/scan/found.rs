@@ -1,88 +1,88 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 
-use super::matches::{captured, find};
-use super::scanner::Scanner;
+use super::matches::{PEER_FIELDS, captured, find};
+use super::scanner::{Line, Scanner};
+use super::tally::Tally;
 use super::types::{Evidence, PanicSeen, Terminal};
 use crate::catalogue::{Searched, Severity, Signature};
-use crate::line::{Format, Level, LogLine, shown};
-use crate::matching::Captures;
+use crate::format::Record;
+use crate::line::{Format, Level, shown};
 
 /// Signatures up to this rank end the process whatever the level of their line.
 const DEADLY_RANK: u8 = 20;
 /// Crashes kept of a life.
 const PANICS: usize = 4;
-/// Foreign cluster ids kept.
-const CLUSTERS: usize = 8;
 
 /// A signature found in a line.
 pub(super) struct Found {
-    pub(super) signature: usize,
-    captures: Captures,
+    signature: usize,
+    text: usize,
     wrapper: bool,
 }
 
 impl Scanner<'_> {
-    /// The signatures in a line, and whether one of them ends the process.
-    pub(super) fn signatures(&self, searched: &[Searched], line: &LogLine) -> (Vec<Found>, bool) {
+    /// Counts the signatures in a line, and returns whether there are any.
+    pub(super) fn signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
         let version = self.life.version.or(self.given);
-        let mut found: Vec<Found> = Vec::new();
-        for searched in searched {
-            let Searched::Signature(signature, text) = *searched else {
+        let mut found = std::mem::take(&mut self.found);
+        found.clear();
+        let mut peer = None;
+        let mut ends_process = record.head.is_terminal();
+        for candidate in line.candidates {
+            let Searched::Signature(signature, text) = *candidate else {
                 continue;
             };
-            let Some(text) = self
-                .catalogue
-                .signatures()
-                .get(signature)
-                .and_then(|s| s.texts.get(text))
-            else {
-                continue;
-            };
-            let Some(captures) = find(text, line, version) else {
-                continue;
-            };
-            match found.iter_mut().find(|found| found.signature == signature) {
-                Some(known) => {
-                    known.captures.extend(captures);
-                    known.wrapper &= text.wrapper;
+            let entry = &self.catalogue.signatures()[signature];
+            let mut capture = |name, value: &str| {
+                if name == "peer" {
+                    peer = Some(Cow::Owned(value.to_owned()));
                 }
+            };
+            if !find(&entry.texts[text], record, version, &mut capture) {
+                continue;
+            }
+            ends_process |= entry.severity == Severity::Fatal && entry.rank <= DEADLY_RANK;
+            let wrapper = entry.texts[text].wrapper;
+            match found.iter_mut().find(|found| found.signature == signature) {
+                Some(known) => known.wrapper &= wrapper,
                 None => found.push(Found {
                     signature,
-                    captures,
-                    wrapper: text.wrapper,
+                    text,
+                    wrapper,
                 }),
             }
         }
-        let deadly = found.iter().any(|found| self.is_deadly(found.signature));
-        // A wrapper around a known reason is not a finding of its own: the reason decides.
-        if found.iter().any(|found| !found.wrapper) {
+        // A message that only wraps a known reason is not a finding of its own.
+        if found.len() > 1 && found.iter().any(|found| !found.wrapper) {
             found.retain(|found| !found.wrapper);
         }
-        (found, deadly)
-    }
-
-    /// Whether a signature ends the process whatever the level of its line.
-    fn is_deadly(&self, signature: usize) -> bool {
-        let signature = self.catalogue.signatures().get(signature);
-        signature.is_some_and(|s| s.severity == Severity::Fatal && s.rank <= DEADLY_RANK)
-    }
-
-    /// Notes lines after which the process cannot live on.
-    pub(super) fn terminal(
-        &mut self,
-        line: &LogLine,
-        evidence: &Evidence,
-        found: &[Found],
-        deadly: bool,
-    ) {
-        if !line.is_terminal() && !deadly {
-            if line.format.is_structured() {
-                self.life.terminal_closed = true;
+        // Errors are expected while a member shuts down.
+        if self.life.summary.signal.is_none() || record.head.is_terminal() {
+            if ends_process {
+                self.terminal(line.number, record, &found);
+            } else {
+                self.life.terminal_closed |= record.head.format.is_structured();
             }
-            return;
+            if peer.is_none() && record.head.format.is_zap() {
+                peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
+            }
+            self.count(line, record, &found, peer.as_deref());
         }
+        self.found = found;
+        !self.found.is_empty()
+    }
+
+    /// Notes a line after which the process exits.
+    fn terminal(&mut self, number: u64, record: &Record<'_>, found: &[Found]) {
+        let line = record.head;
+        let evidence = Evidence {
+            file: self.file.clone(),
+            line: number,
+            time: self.time,
+            text: record.summary(),
+        };
         if line.format == Format::GoPanic {
             self.tracing = true;
             if self.life.panics.len() < PANICS {
@@ -103,7 +103,7 @@ impl Scanner<'_> {
         }
         let terminal = self.life.summary.terminal.get_or_insert_with(|| Terminal {
             evidence: evidence.clone(),
-            error: line.fields.get("error").map(|error| shown(error)),
+            error: record.field("error").map(|error| shown(&error)),
             format: line.format,
             panicked: false,
             fatal: false,
@@ -123,70 +123,60 @@ impl Scanner<'_> {
         }
     }
 
-    pub(super) fn count(&mut self, line: &LogLine, evidence: &Evidence, found: Vec<Found>) {
-        let numbers: Vec<usize> = found.iter().map(|found| found.signature).collect();
-        let said: Vec<_> = found
-            .into_iter()
-            .map(|found| (found.signature, captured(found.captures, line)))
-            .collect();
-        // Whom a line is about, one text says for all of its signatures.
-        let peer = said.iter().find_map(|(_, said)| said.get("peer").cloned());
-        let life = &mut self.life;
-        let known = |number: &usize| self.catalogue.signatures().get(*number);
-        let lags = numbers
-            .iter()
-            .filter_map(known)
-            .any(|s| life.lags(s, peer.as_deref(), line.time));
-        let lost = |s: &Signature| s.group == 'H' && s.repeats_seconds.is_none();
-        if let Some(peer) = &peer
-            && numbers.iter().filter_map(known).any(lost)
+    fn count(&mut self, line: &Line<'_>, record: &Record<'_>, found: &[Found], peer: Option<&str>) {
+        let all = self.catalogue.signatures();
+        let signatures = || found.iter().map(|found| &all[found.signature]);
+        let lags = peer.is_some() && signatures().any(|s| self.life.lags(s, peer, self.time));
+        if let Some(peer) = peer
+            && signatures().any(|s| s.group == 'H' && s.repeats_seconds.is_none())
         {
-            life.connected.remove(peer);
+            self.life.connected.remove(peer);
         }
-        for (number, said) in said {
-            self.matched = true;
-            let signature: Option<&Signature> = self.catalogue.signatures().get(number);
-            if let Some(signature) = signature {
-                self.note_ids(signature, &said);
+        for (one, signature) in found.iter().zip(signatures()) {
+            if signature.group == 'E' {
+                self.note_ids(signature, record);
             }
-            let said = said
-                .into_iter()
-                .map(|(name, value)| (name, shown(&value)))
-                .collect();
             let tallies = if lags {
                 &mut self.life.over
             } else {
                 &mut self.life.now
             };
-            let tally = tallies.get_or(number, evidence);
-            tally.add(evidence.clone(), said, peer.clone());
-            tally
-                .together
-                .extend(numbers.iter().copied().filter(|other| *other != number));
+            let tally = tallies
+                .0
+                .entry(one.signature)
+                .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
+            tally.add(line, self.time, one.text, peer);
+            tally.together.extend(
+                found
+                    .iter()
+                    .map(|other| other.signature)
+                    .filter(|other| *other != one.signature),
+            );
         }
     }
 
-    fn note_ids(&mut self, signature: &Signature, said: &BTreeMap<String, String>) {
-        let foreign = &mut self.identity.foreign_cluster_ids;
-        if let Some(cluster) = said.get("remote_cluster")
-            && foreign.len() < CLUSTERS
-            && !foreign.contains(cluster)
-        {
-            foreign.push(cluster.clone());
-        }
-        if let Some(own) = said.get("local_cluster") {
-            self.identity.cluster_id = Some(own.clone());
-        }
-        let removed = match signature.id.as_str() {
-            "removed-stream" => said.get("peer").cloned(),
-            "member-removed" => said
-                .get("member")
-                .cloned()
-                .or_else(|| self.identity.member_id.clone()),
-            _ => None,
+    fn note_ids(&mut self, signature: &Signature, record: &Record<'_>) {
+        let values = || captured(&signature.texts, record);
+        let update = |slot: &mut Option<String>, value: Option<&String>| {
+            if value.is_some() && slot.as_ref() != value {
+                *slot = value.map(|value| shown(value));
+            }
         };
-        if removed.is_some() {
-            self.identity.removed_member_id = removed;
+        let identity = &mut self.identity;
+        match signature.id.as_str() {
+            "cluster-id-mismatch" => {
+                let values = values();
+                update(&mut identity.cluster_id, values.get("local_cluster"));
+                if let Some(cluster) = values.get("remote_cluster") {
+                    identity.note_foreign_cluster(cluster);
+                }
+            }
+            "removed-stream" => update(&mut identity.removed_member_id, values().get("peer")),
+            "member-removed" => update(
+                &mut identity.removed_member_id,
+                values().get("member").or(identity.member_id.as_ref()),
+            ),
+            _ => {}
         }
     }
 }

@@ -1,137 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::types::{Evidence, Hit, LifeSummary, PanicSeen};
+use super::tally::{PEERS, Tallies};
+use super::types::{LifeSummary, PanicSeen};
 use crate::catalogue::{Catalogue, OverWhen, Signature};
 
-/// Peers kept per signature.
-const PEERS: usize = 32;
 /// etcd's prober asks a peer every four seconds; what it reports may be older by an answer's time.
 const LAG: SignedDuration = SignedDuration::from_secs(6);
-/// Times kept per signature.
-const RECENT: usize = 8;
-
-/// The lines of one signature in one life.
-#[derive(Clone, Debug)]
-pub(super) struct Tally {
-    pub(super) count: u64,
-    pub(super) first: Evidence,
-    pub(super) last: Evidence,
-    pub(super) captured: BTreeMap<String, String>,
-    pub(super) peers: BTreeSet<String>,
-    /// Whether some lines name no peer.
-    pub(super) anonymous: bool,
-    pub(super) together: BTreeSet<usize>,
-    pub(super) recent: VecDeque<Timestamp>,
-}
-
-impl Tally {
-    pub(super) fn new(evidence: Evidence) -> Self {
-        Self {
-            count: 0,
-            first: evidence.clone(),
-            last: evidence,
-            captured: BTreeMap::new(),
-            peers: BTreeSet::new(),
-            anonymous: false,
-            together: BTreeSet::new(),
-            recent: VecDeque::new(),
-        }
-    }
-
-    pub(super) fn add(
-        &mut self,
-        evidence: Evidence,
-        captured: BTreeMap<String, String>,
-        peer: Option<String>,
-    ) {
-        self.count += 1;
-        if let Some(time) = evidence.time {
-            if self.recent.len() == RECENT {
-                self.recent.pop_front();
-            }
-            self.recent.push_back(time);
-        }
-        self.last = evidence;
-        self.captured.extend(captured);
-        match peer {
-            Some(peer) if self.peers.len() < PEERS => {
-                self.peers.insert(peer);
-            }
-            Some(_) => {}
-            None => self.anonymous = true,
-        }
-    }
-
-    /// Adds what came after.
-    fn merge(&mut self, later: Self) {
-        self.count += later.count;
-        self.last = later.last;
-        self.captured.extend(later.captured);
-        self.peers.extend(later.peers.into_iter().take(PEERS));
-        self.anonymous |= later.anonymous;
-        self.together.extend(later.together);
-        self.recent.extend(later.recent);
-        while self.recent.len() > RECENT {
-            self.recent.pop_front();
-        }
-    }
-
-    fn hit(self, catalogue: &Catalogue, signature: usize, over: bool) -> Option<Hit> {
-        let id = |number: usize| catalogue.signatures().get(number).map(|s| s.id.clone());
-        Some(Hit {
-            id: id(signature)?,
-            count: self.count,
-            first: self.first,
-            last: self.last,
-            captured: self.captured,
-            peers: self.peers.into_iter().collect(),
-            together_with: self.together.into_iter().filter_map(id).collect(),
-            over,
-            recent: self.recent.into(),
-        })
-    }
-}
-
-/// Tallies by the number of their signature.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Tallies(BTreeMap<usize, Tally>);
-
-impl Tallies {
-    pub(super) fn get_or(&mut self, signature: usize, evidence: &Evidence) -> &mut Tally {
-        self.0
-            .entry(signature)
-            .or_insert_with(|| Tally::new(evidence.clone()))
-    }
-
-    pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
-        match self.0.get_mut(&signature) {
-            Some(known) => known.merge(tally),
-            None => {
-                self.0.insert(signature, tally);
-            }
-        }
-    }
-
-    pub(super) fn absorb(&mut self, other: Self) {
-        for (signature, tally) in other.0 {
-            self.merge(signature, tally);
-        }
-    }
-
-    pub(super) fn hits(self, catalogue: &Catalogue, over: bool) -> impl Iterator<Item = Hit> {
-        self.0
-            .into_iter()
-            .filter_map(move |(signature, tally)| tally.hit(catalogue, signature, over))
-    }
-
-    pub(super) fn numbers(&self) -> impl Iterator<Item = usize> {
-        self.0.keys().copied()
-    }
-}
 
 /// One run of the process while it is read.
 #[derive(Clone, Debug, Default)]
@@ -145,6 +23,11 @@ pub(super) struct Life {
     /// A line of ordinary business came after the terminal line.
     pub(super) terminal_closed: bool,
     pub(super) version: Option<[u16; 3]>,
+    /// The `local-member-id` of its lines.
+    pub(super) member_id: Option<String>,
+    pub(super) ready_time: Option<Timestamp>,
+    /// The events seen, each with its peer. They also apply to an earlier stretch of the same run.
+    pub(super) events: Vec<(OverWhen, Option<String>)>,
     /// When each peer was last connected, unless it was lost since.
     pub(super) connected: BTreeMap<String, Timestamp>,
 }
@@ -160,6 +43,66 @@ impl Life {
             },
             ..Self::default()
         }
+    }
+
+    pub(super) fn crashed(&self) -> bool {
+        self.summary.terminal.is_some()
+    }
+
+    /// Whether the start succeeded or failed.
+    pub(super) fn has_outcome(&self) -> bool {
+        self.summary.ready_line.is_some() || self.crashed()
+    }
+
+    /// Whether a start line of this step belongs to the start that is in progress.
+    pub(super) fn continues_with(&self, step: u8) -> bool {
+        self.step > 0 && step > self.step && !self.has_outcome()
+    }
+
+    pub(super) fn become_ready(&mut self, line: u64, time: Option<Timestamp>) {
+        self.summary.ready_line = Some(line);
+        self.summary.terminal = None;
+        self.summary.unreadable_warnings = 0;
+        self.ready_time = time;
+    }
+
+    /// Adds later lines of the same run that were scanned separately.
+    pub(super) fn continue_with(&mut self, catalogue: &Catalogue, later: Self) {
+        for (event, peer) in &later.events {
+            self.end(catalogue, *event, peer.as_deref());
+        }
+        if let Some(line) = later.summary.ready_line {
+            self.become_ready(line, later.ready_time);
+        }
+        if self.summary.signal.is_none() || later.has_outcome() {
+            self.now.absorb(later.now);
+            self.over.absorb(later.over);
+            self.summary.unreadable_warnings += later.summary.unreadable_warnings;
+            self.summary.signal = later.summary.signal;
+            self.summary.served_seconds = later.summary.served_seconds;
+        }
+        match (&mut self.summary.terminal, later.summary.terminal) {
+            (Some(known), Some(more)) if more.ids.is_empty() => known.panicked |= more.panicked,
+            (known, Some(more)) => *known = Some(more),
+            (_, None) => {}
+        }
+        if !later.panics.is_empty() {
+            self.panics = later.panics;
+        }
+        self.summary.last_line = later.summary.last_line;
+        self.member_id = later.member_id.or(self.member_id.take());
+    }
+
+    /// Up to 3.5, etcd logs when an alarm is raised and when it is disarmed.
+    fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
+        let mut current = self
+            .now
+            .numbers()
+            .filter_map(|number| catalogue.signatures().get(number));
+        self.version.map_or_else(
+            || current.any(|s| s.id == "alarm-raised"),
+            |version| version < [3, 6, 0],
+        )
     }
 
     /// Notes that `peer` is connected.
@@ -189,6 +132,19 @@ impl Life {
     /// Moves to history what `event` ends; a peer's return ends only what names that peer, or
     /// names none.
     pub(super) fn end(&mut self, catalogue: &Catalogue, event: OverWhen, peer: Option<&str>) {
+        if self.events.len() < 2 * PEERS
+            && !self
+                .events
+                .iter()
+                .any(|(known, about)| (*known, about.as_deref()) == (event, peer))
+        {
+            self.events.push((event, peer.map(str::to_owned)));
+        }
+        if matches!(event, OverWhen::Defragmented | OverWhen::Consistent)
+            && self.logs_alarms(catalogue)
+        {
+            return;
+        }
         let ends = |number: &usize| {
             let signature: Option<&Signature> = catalogue.signatures().get(*number);
             signature.is_some_and(|s| s.over_when.contains(&event) && !s.persists)

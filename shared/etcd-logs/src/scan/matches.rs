@@ -3,24 +3,29 @@
 use std::collections::BTreeMap;
 
 use crate::catalogue::{Catalogue, Signature, Text, TextKind};
-use crate::line::{Format, LogLine};
-use crate::matching::Captures;
+use crate::format::Record;
+use crate::line::{Format, LogLine, prefix};
+use crate::matching::Capture;
+use crate::wrapper::unwrap_line;
+
+/// Bytes kept of a captured value.
+const VALUE_BYTES: usize = 2048;
+
+/// The zap fields that name the member a line is about.
+pub(super) const PEER_FIELDS: &[&str] = &[
+    "remote-peer-id",
+    "peer-id",
+    "remote-member-id",
+    "remote-peer-id-from",
+    "from",
+    "removed-remote-peer-id",
+    "removed-member-id",
+    "remote-peer-server-name",
+];
 
 /// zap's field names for what the texts of capnslog hold in their gaps.
 const FIELDS: &[(&str, &[&str])] = &[
-    (
-        "peer",
-        &[
-            "remote-peer-id",
-            "peer-id",
-            "remote-member-id",
-            "remote-peer-id-from",
-            "from",
-            "removed-remote-peer-id",
-            "removed-member-id",
-            "remote-peer-server-name",
-        ],
-    ),
+    ("peer", PEER_FIELDS),
     ("member", &["local-member-id"]),
     ("cluster", &["cluster-id"]),
     ("remote_cluster", &["remote-peer-cluster-id"]),
@@ -44,59 +49,53 @@ const FIELDS: &[(&str, &[&str])] = &[
     ("reason", &["error"]),
 ];
 
-/// What the gaps of `text` held if `line`, written by etcd `version`, has it.
-pub(super) fn find(text: &Text, line: &LogLine, version: Option<[u16; 3]>) -> Option<Captures> {
-    if let (Some(range), Some(version)) = (text.versions, version)
-        && !range.may_hold(version)
-    {
-        return None;
-    }
-    if let (Some(needed), Some(error)) = (&text.when_error, line.fields.get("error"))
-        && !error.contains(needed.as_str())
-    {
-        return None;
-    }
-    let captures = places(text, line).find_map(|place| {
-        if text.kind == TextKind::ZapMsg {
-            return text.pattern.find_whole(place);
-        }
-        if text.whole {
-            let bare = ["panic: ", "Error: "]
-                .iter()
-                .find_map(|head| place.strip_prefix(head));
-            return text.pattern.find_whole(bare.unwrap_or(place));
-        }
-        text.pattern.find(place)
-    })?;
+/// Whether `record`, written by etcd `version`, contains `text`.
+pub(super) fn find<'p>(
+    text: &'p Text,
+    record: &Record<'_>,
+    version: Option<[u16; 3]>,
+    capture: Capture<'_, 'p>,
+) -> bool {
     let has_one_of = |words: &[String]| {
-        let mut all = std::iter::once(&line.message).chain(line.fields.values());
-        all.any(|place| words.iter().any(|word| place.contains(word.as_str())))
+        record
+            .texts()
+            .any(|place| words.iter().any(|word| place.contains(word.as_str())))
     };
-    if has_one_of(&text.except) || !text.needs.is_empty() && !has_one_of(&text.needs) {
-        return None;
+    let is_excluded = text
+        .versions
+        .zip(version)
+        .is_some_and(|(range, version)| !range.may_hold(version))
+        || text.fatal_only && !record.head.is_terminal()
+        || text.when_error.as_ref().is_some_and(|needed| {
+            record
+                .field("error")
+                .map_or(record.truncated, |error| !error.contains(needed.as_str()))
+        })
+        || !text.except.is_empty() && has_one_of(&text.except)
+        || !text.needs.is_empty() && !has_one_of(&text.needs);
+    if is_excluded {
+        return false;
     }
-    Some(captures)
-}
-
-/// Where in `line` a text of this kind can stand.
-fn places<'l>(text: &Text, line: &'l LogLine) -> Box<dyn Iterator<Item = &'l str> + 'l> {
-    let message = std::iter::once(line.message.as_str());
-    match (text.kind, line.format) {
-        (_, Format::GoTrace) => Box::new(std::iter::empty()),
-        (TextKind::Any | TextKind::Os, _) => {
-            Box::new(message.chain(line.fields.values().map(String::as_str)))
+    let mut is_in = |place: &str| {
+        // zap's messages are constant, so a longer one is a different message.
+        if text.whole || text.kind == TextKind::ZapMsg {
+            let bare = place
+                .strip_prefix("panic: ")
+                .or_else(|| place.strip_prefix("Error: "));
+            text.pattern.find_whole(bare.unwrap_or(place), capture)
+        } else {
+            text.pattern.find(place, capture)
         }
-        // zap's messages are constant: a longer one is another. A panic repeats it bare.
-        (TextKind::ZapMsg, Format::GoPanic) => {
-            Box::new(line.message.strip_prefix("panic: ").into_iter())
+    };
+    match (text.kind, record.head.format) {
+        (_, Format::GoTrace) => false,
+        (TextKind::Any | TextKind::Os, _) => record.texts().any(|place| is_in(&place)),
+        // A panic repeats zap's message.
+        (TextKind::ZapMsg, format) => {
+            (format.is_zap() || format == Format::GoPanic) && is_in(&record.message)
         }
-        (TextKind::ZapMsg, format) if format.is_zap() => Box::new(message),
-        (TextKind::ZapMsg, _) => Box::new(std::iter::empty()),
-        (TextKind::Capnslog, Format::ZapJson | Format::ZapConsole) => Box::new(std::iter::empty()),
-        (TextKind::Capnslog, _) | (TextKind::Plain, Format::GoPanic | Format::Plain) => {
-            Box::new(message)
-        }
-        (TextKind::Plain, _) => Box::new(std::iter::empty()),
+        (TextKind::Capnslog, format) => !format.is_zap() && is_in(&record.message),
+        (TextKind::Plain, format) => !format.is_structured() && is_in(&record.message),
     }
 }
 
@@ -104,6 +103,8 @@ impl Catalogue {
     /// Every text of every signature that `line` has, wrappers included, as (signature, number
     /// of the text). `version` is that of the etcd that wrote it, if known.
     pub fn texts_in(&self, line: &LogLine, version: Option<[u16; 3]>) -> Vec<(&Signature, usize)> {
+        let peeled = unwrap_line(&line.raw);
+        let record = Record::parse(&peeled.text, peeled.meta.head);
         self.signatures()
             .iter()
             .flat_map(|signature| {
@@ -113,22 +114,25 @@ impl Catalogue {
                     .enumerate()
                     .map(move |text| (signature, text))
             })
-            .filter(|(_, (_, text))| find(text, line, version).is_some())
+            .filter(|(_, (_, text))| find(text, &record, version, &mut |_, _| ()))
             .map(|(signature, (number, _))| (signature, number))
             .collect()
     }
 }
 
 /// What the gaps held, and what zap's fields say under the same names.
-pub(super) fn captured(captures: Captures, line: &LogLine) -> BTreeMap<String, String> {
-    let mut all: BTreeMap<String, String> = captures.into_iter().collect();
+pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&'p str, String> {
+    let mut all = BTreeMap::new();
+    let mut keep = |name, value: &str| {
+        all.insert(name, prefix(value, VALUE_BYTES).to_owned());
+    };
     for (name, fields) in FIELDS {
-        if let Some(value) = line.field(fields)
-            && !value.is_empty()
-        {
-            all.entry((*name).to_owned())
-                .or_insert_with(|| value.to_owned());
+        if let Some(value) = fields.iter().find_map(|field| record.field(field)) {
+            keep(*name, &value);
         }
+    }
+    for text in texts {
+        find(text, record, None, &mut keep);
     }
     all
 }

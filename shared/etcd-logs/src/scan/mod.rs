@@ -5,12 +5,12 @@
 
 mod event;
 mod found;
+mod join;
 mod life;
-mod lines;
 mod matches;
-mod partial;
 mod scanner;
-mod start;
+mod tally;
 mod types;
 
+pub(crate) use scanner::{Line, OtherMember, Scanner};
 pub use types::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal};

@@ -1,257 +1,297 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::io::BufRead;
+use jiff::Timestamp;
 
-use super::life::{Life, Tallies};
-use super::lines::read_line;
-use super::partial::Joiner;
-use super::start::check_first_bytes;
-use super::types::{Evidence, Identity, LogStats, Scan};
+use super::found::Found;
+use super::life::Life;
+use super::tally::Tallies;
+use super::types::{Identity, LogStats, Scan};
 use crate::catalogue::{Catalogue, Searched, Severity};
 use crate::error::LogError;
-use crate::format::parse_unwrapped;
-use crate::line::{Format, LogLine, shown};
-use crate::wrapper::{Peeled, unwrap_line};
+use crate::format::{Record, is_source_location};
+use crate::line::{Format, Level, shown};
+use crate::wrapper::{Joiner, Meta, Origin, unwrap_line};
 
-/// Structured lines after which it is settled that this is a log of etcd's kind.
-const SETTLED: u64 = 32;
 /// Functions kept of a crash.
 const FUNCTIONS: usize = 8;
 
 impl Catalogue {
-    /// Reads a log to its end, in memory that does not grow with it. `version` is etcd's, used
-    /// until the log says it itself.
+    /// Scans one member's lines in the order given, such as the tail of a container's log.
+    /// `version` is used until the log states etcd's version.
     ///
     /// # Errors
-    /// The reader's, and what is no log of etcd.
-    pub fn scan_reader(
-        &self,
-        mut reader: impl BufRead,
-        version: Option<[u16; 3]>,
-    ) -> Result<Scan, LogError> {
-        check_first_bytes(reader.fill_buf().map_err(LogError::Read)?)?;
-        let mut scanner = Scanner::new(self, version);
-        let mut line = Vec::new();
-        let mut last = Vec::new();
-        while let Some(read) = read_line(&mut reader, &mut line).map_err(LogError::Read)? {
-            scanner.stats.bytes += read.bytes;
-            scanner.stats.cut_lines += u64::from(read.cut);
-            scanner.take(&line);
-            if line.len() > 1 {
-                std::mem::swap(&mut line, &mut last);
-            }
-        }
-        scanner.note_last_time(&last);
-        scanner.finish()
-    }
-
-    /// The same for lines that are in memory already, such as the tail of a container's log.
-    ///
-    /// # Errors
-    /// What is no log of etcd.
+    /// If the lines are not an etcd log.
     pub fn scan<'l>(
         &self,
         lines: impl IntoIterator<Item = &'l str>,
         version: Option<[u16; 3]>,
     ) -> Result<Scan, LogError> {
-        let mut scanner = Scanner::new(self, version);
-        let mut last = "";
-        for line in lines {
-            scanner.stats.bytes += line.len() as u64 + 1;
-            scanner.take(line.as_bytes());
-            last = line;
+        let mut scanner = Scanner::new(self, version, None);
+        let mut joiner = Joiner::default();
+        let (mut number, mut bytes) = (0, 0);
+        for raw in lines {
+            number += 1;
+            bytes += raw.len() as u64 + 1;
+            let peeled = unwrap_line(raw);
+            let whole = if joiner.concerns(&peeled) {
+                joiner.join(raw, peeled)
+            } else {
+                Some(peeled)
+            };
+            // A live check gets the exit status from the supervisor itself.
+            if let Some(line) = whole.filter(|line| {
+                !line.meta.is_foreign()
+                    && line.meta.origin != Origin::Supervisor
+                    && !line.text.is_empty()
+            }) {
+                scanner.take(
+                    &Line {
+                        number,
+                        text: &line.text,
+                        meta: &line.meta,
+                        candidates: &self.candidates(&line.text),
+                    },
+                    false,
+                );
+            }
         }
-        scanner.note_last_time(last.as_bytes());
-        scanner.finish()
+        (scanner.stats.lines, scanner.stats.bytes) = (number, bytes);
+        match (number, scanner.stats.recognized_lines) {
+            (0, _) => Err(LogError::Empty),
+            (lines, 0) => Err(LogError::NotALog { lines }),
+            _ => Ok(scanner.finish()),
+        }
     }
 }
 
-/// The state of one reading.
-pub(super) struct Scanner<'c> {
+/// A line without its wrappers.
+pub(crate) struct Line<'l> {
+    /// Its number in the file.
+    pub(crate) number: u64,
+    pub(crate) text: &'l str,
+    pub(crate) meta: &'l Meta,
+    /// The texts whose literals occur in it.
+    pub(crate) candidates: &'l [Searched],
+}
+
+/// How a line shows that another member wrote it.
+pub(crate) enum OtherMember {
+    Name,
+    Id(String),
+}
+
+/// Follows one member through a chronological stretch of its log.
+pub(crate) struct Scanner<'c> {
     pub(super) catalogue: &'c Catalogue,
     pub(super) given: Option<[u16; 3]>,
-    pub(super) stats: LogStats,
-    pub(super) identity: Identity,
+    /// The file name for evidence, if there are several files.
+    pub(super) file: Option<String>,
+    pub(crate) stats: LogStats,
+    pub(crate) identity: Identity,
+    /// The lines before the first start. They may continue a run from an earlier stretch.
+    pub(super) opening: Option<Life>,
+    /// The step of the first start line.
+    pub(super) first_step: u8,
+    pub(super) history: Tallies,
+    pub(super) previous: Option<Life>,
     pub(super) life: Life,
-    previous: Option<Life>,
-    history: Tallies,
-    joiner: Joiner,
-    structured: u64,
-    pub(super) matched: bool,
-    /// The crash whose functions are being collected.
+    /// The time of the current line.
+    pub(super) time: Option<Timestamp>,
+    /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
+    collected_later: bool,
+    /// etcd 3.4 writes messages without time and level when systemd starts it.
+    pub(super) bare_messages: bool,
+    /// The functions of a crash are being collected.
     pub(super) tracing: bool,
-    buffer: Vec<usize>,
+    /// Reused for each line.
+    pub(super) found: Vec<Found>,
 }
 
 impl<'c> Scanner<'c> {
-    fn new(catalogue: &'c Catalogue, given: Option<[u16; 3]>) -> Self {
+    pub(crate) fn new(
+        catalogue: &'c Catalogue,
+        given: Option<[u16; 3]>,
+        file: Option<String>,
+    ) -> Self {
         Self {
             catalogue,
             given,
+            file,
             stats: LogStats::default(),
             identity: Identity::default(),
-            life: Life::new(0, 1),
-            previous: None,
+            opening: None,
+            first_step: 0,
             history: Tallies::default(),
-            joiner: Joiner::default(),
-            structured: 0,
-            matched: false,
+            previous: None,
+            life: Life::new(0, 1),
+            time: None,
+            collected_later: false,
+            bare_messages: false,
             tracing: false,
-            buffer: Vec::new(),
+            found: Vec::new(),
         }
     }
 
-    /// One line. Most are dismissed by their bytes alone.
-    fn take(&mut self, raw: &[u8]) {
-        self.stats.lines += 1;
-        if self.joiner.concerns(raw) {
-            let text = String::from_utf8_lossy(raw).into_owned();
-            let Some(peeled) = self.joiner.join(&text) else {
-                return;
-            };
-            let searched = self.candidates(peeled.text.as_bytes());
-            self.look(&text, &peeled, &searched);
-            return;
-        }
-        let searched = self.candidates(raw);
-        let open = self.life.summary.terminal.is_some() && !self.life.terminal_closed;
-        if searched.is_empty() && !self.tracing && !open && self.structured >= SETTLED {
-            return;
-        }
-        let text = String::from_utf8_lossy(raw);
-        self.look(&text, &unwrap_line(&text), &searched);
-    }
-
-    fn candidates(&mut self, raw: &[u8]) -> Vec<Searched> {
-        let catalogue = self.catalogue;
-        catalogue.candidates(raw, &mut self.buffer).collect()
-    }
-
-    fn look(&mut self, raw: &str, peeled: &Peeled<'_>, searched: &[Searched]) {
-        if peeled.foreign {
-            return;
-        }
-        let line = parse_unwrapped(raw, &peeled.text, peeled.wrapper, peeled.time);
-        self.note_format(&line);
-        if self.trace(&line) {
-            return;
-        }
-        for searched in searched {
-            if let Searched::Event(event, text) = *searched {
-                self.event(event, text, &line);
-            }
-        }
-        self.life.summary.last_line = self.stats.lines;
-        let (found, deadly) = self.signatures(searched, &line);
-        // While it is shutting down a member says all sorts of things.
-        if self.life.summary.signal.is_some() && !line.is_terminal() {
-            return;
-        }
-        let evidence = Evidence::new(self.stats.lines, &peeled.text, &line);
-        self.terminal(&line, &evidence, &found, deadly);
-        self.count(&line, &evidence, found);
-    }
-
-    fn note_format(&mut self, line: &LogLine) {
-        self.stats.first_time = self.stats.first_time.or(line.time);
-        self.stats.wrapper = self.stats.wrapper.or(line.wrapper);
-        if line.format.is_structured() {
-            self.structured += 1;
-            self.stats.format = self.stats.format.or(Some(line.format));
-        }
-    }
-
-    /// The time of the last line, which may have been dismissed unparsed.
-    fn note_last_time(&mut self, last: &[u8]) {
-        let time = crate::parse_line(last).time;
-        self.stats.last_time = time.or(self
-            .life
-            .summary
-            .terminal
-            .as_ref()
-            .and_then(|t| t.evidence.time));
-    }
-
-    /// Collects the functions behind a crash; true if the line was only that.
-    fn trace(&mut self, line: &LogLine) -> bool {
-        if line.format != Format::GoTrace {
-            if line.format.is_structured() {
-                self.tracing = false;
-            }
-            return false;
-        }
-        if self.tracing
-            && let Some(panic) = self.life.panics.last_mut()
+    /// Takes the next line. With `check_writer`, a line of another member is rejected instead.
+    #[inline]
+    pub(crate) fn take(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
+        let head = &line.meta.head;
+        let is_complete = match head.format {
+            Format::ZapJson => line.text.ends_with('}'),
+            format => format.is_structured() && !line.meta.truncated,
+        };
+        let is_routine = head.level.is_some_and(|level| level < Level::Warning);
+        if is_complete
+            && is_routine
+            && line
+                .candidates
+                .iter()
+                .all(|candidate| self.changes_nothing(*candidate))
         {
-            let text = &line.message;
-            if text.starts_with("goroutine ") && !panic.functions.is_empty()
-                || panic.functions.len() >= FUNCTIONS
-            {
-                self.tracing = false;
-            } else if !text.starts_with(['\t', ' ']) && !text.starts_with("goroutine ") {
-                let name = text
-                    .rsplit_once('(')
-                    .map_or(text.as_str(), |(name, _)| name);
-                panic
-                    .functions
-                    .push(shown(name.trim_start_matches("created by ")));
+            self.note_line(line);
+            self.stats.recognized_lines += 1;
+            self.life.terminal_closed = true;
+            return None;
+        }
+        self.examine(line, check_writer)
+    }
+
+    fn examine(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
+        let record = Record::parse(line.text, line.meta.head);
+        if let Some(other) = self.other_member(line, &record)
+            && check_writer
+        {
+            return Some(other);
+        }
+        self.note_line(line);
+        let mut matched = false;
+        if record.head.format == Format::GoTrace {
+            self.trace(line.text);
+        } else {
+            for candidate in line.candidates {
+                if let Searched::Event(event, text) = *candidate {
+                    matched |= self.event(event, text, line.number, &record);
+                }
+            }
+            self.life.summary.last_line = line.number;
+            matched |= self.signatures(line, &record);
+        }
+        let recognized = matched
+            || match record.head.format {
+                Format::Plain => {
+                    let is_own = self.bare_messages
+                        || matches!(line.meta.origin, Origin::Etcd | Origin::Rancher);
+                    is_own && !line.text.starts_with('{')
+                }
+                // Many programs write a date followed by text.
+                Format::GoLog => record.head.level.is_some() || record.message.starts_with("http"),
+                _ => !record.message.is_empty(),
+            };
+        self.stats.recognized_lines += u64::from(recognized);
+        self.stats.unrecognized_lines += u64::from(!recognized);
+        self.stats.rancher |= line.meta.origin == Origin::Rancher;
+        if record.truncated || line.meta.truncated {
+            self.stats.cut_lines += 1;
+            let may_be_trouble = record
+                .head
+                .level
+                .is_none_or(|level| level >= Level::Warning)
+                && record.head.format != Format::GoTrace;
+            if may_be_trouble && !matched && self.life.summary.signal.is_none() {
+                self.life.summary.unreadable_warnings += 1;
             }
         }
-        true
+        None
     }
 
-    /// Puts a finished life aside; the one before it becomes history.
+    #[inline]
+    fn note_line(&mut self, line: &Line<'_>) {
+        let (meta, stats) = (line.meta, &mut self.stats);
+        stats.lines += 1;
+        stats.bytes += line.text.len() as u64 + 1;
+        self.time = meta.time();
+        if meta.wrapper.is_some() {
+            stats.wrapper = stats.wrapper.or(meta.wrapper);
+            if meta.head.time.is_some() {
+                self.collected_later =
+                    meta.wrapper_time.is_some() && self.time != meta.wrapper_time;
+            } else if self.collected_later {
+                self.time = None;
+            }
+        }
+        if meta.head.format.is_structured() {
+            self.tracing = false;
+            if stats.format.is_none() {
+                stats.format = Some(meta.head.format);
+                stats.first_time = stats.first_time.filter(|_| !self.collected_later);
+            }
+        }
+        if let Some(time) = self.time {
+            stats.first_time.get_or_insert(time);
+            stats.last_time = Some(time);
+        }
+    }
+
+    /// Collects the functions of the goroutine that crashed.
+    fn trace(&mut self, text: &str) {
+        let Some(panic) = self.life.panics.last_mut().filter(|_| self.tracing) else {
+            return;
+        };
+        if text.starts_with("goroutine ") {
+            self.tracing = panic.functions.is_empty();
+        } else if !is_source_location(text) && panic.functions.len() < FUNCTIONS {
+            let name = match text.strip_prefix("created by ") {
+                Some(creator) => creator.split(' ').next(),
+                None => text.rsplit_once('(').map(|(name, _)| name),
+            };
+            panic.functions.extend(name.map(shown));
+        }
+    }
+
+    /// Sets a finished run aside. The run before it becomes history.
     pub(super) fn retire(&mut self, life: Life) {
-        self.stats.crashes += u64::from(life.summary.terminal.is_some());
-        if let Some(old) = self.previous.replace(life) {
-            self.history.absorb(old.over);
-            self.history.absorb(old.now);
+        if life.summary.number == 0 {
+            self.opening = Some(life);
+        } else {
+            self.stats.crashes += u64::from(life.crashed());
+            self.history.absorb_life(self.previous.replace(life));
         }
     }
 
-    fn finish(mut self) -> Result<Scan, LogError> {
-        if self.stats.lines == 0 {
-            return Err(LogError::Empty);
-        }
-        if self.structured == 0 && !self.matched {
-            return Err(LogError::NotALog {
-                lines: self.stats.lines,
-            });
-        }
-        self.stats.crashes += u64::from(self.life.summary.terminal.is_some());
-        // A log cut in the first lines of a further start says nothing about that start yet:
-        // the life before it does.
-        let undecided = self.life.summary.ready_line.is_none()
-            && self.life.summary.terminal.is_none()
-            && self.life.now.numbers().all(|number| {
-                self.catalogue
-                    .signatures()
-                    .get(number)
-                    .is_none_or(|s| s.persists || s.severity < Severity::Warning)
-            });
-        let crashed_before = self
-            .previous
-            .as_ref()
-            .is_some_and(|life| life.summary.terminal.is_some());
-        let restarting = undecided && crashed_before;
-        if restarting && let Some(previous) = self.previous.take() {
-            self.life = previous;
-        } else if let Some(old) = self.previous.take() {
-            self.history.absorb(old.over);
-            self.history.absorb(old.now);
-        }
-        let life = self.life;
+    pub(crate) fn finish(mut self) -> Scan {
         let catalogue = self.catalogue;
-        let mut hits: Vec<_> = life.now.hits(catalogue, false).collect();
-        hits.extend(life.over.hits(catalogue, true));
-        Ok(Scan {
+        self.stats.crashes += u64::from(self.life.crashed())
+            + u64::from(self.opening.as_ref().is_some_and(Life::crashed));
+        if self.stats.starts == 1 {
+            self.previous = self.opening.take();
+        }
+        // If the log ends early in another start, the run before it explains the restart.
+        let undecided = !self.life.has_outcome()
+            && self
+                .life
+                .now
+                .numbers()
+                .filter_map(|number| catalogue.signatures().get(number))
+                .all(|s| s.persists || s.severity < Severity::Warning);
+        let crashed = self.previous.take_if(|life| undecided && life.crashed());
+        let restarting = crashed.is_some();
+        let life = crashed.unwrap_or(self.life);
+        let mut earlier = Tallies::default();
+        earlier.absorb_life(self.opening);
+        earlier.absorb(self.history);
+        earlier.absorb_life(self.previous);
+        Scan {
             life: life.summary,
-            hits,
-            earlier: self.history.hits(catalogue, true).collect(),
+            hits: life
+                .now
+                .hits(catalogue, false)
+                .chain(life.over.hits(catalogue, true))
+                .collect(),
+            earlier: earlier.hits(catalogue, true).collect(),
             panics: life.panics,
             identity: self.identity,
             restarting,
             stats: self.stats,
-        })
+        }
     }
 }

@@ -5,27 +5,20 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::line::{Format, LogLine, Wrapper, shown};
+use crate::line::{Format, Wrapper, shown};
 
 /// A line as proof.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {
+    /// Its file, if several were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// Its number in the log, from 1.
     pub line: u64,
     /// When it was written.
     pub time: Option<Timestamp>,
-    /// Its text without wrappers, shortened, secrets and control characters removed.
+    /// Its message, shortened, secrets and control characters removed.
     pub text: String,
-}
-
-impl Evidence {
-    pub(super) fn new(number: u64, inner: &str, line: &LogLine) -> Self {
-        Self {
-            line: number,
-            time: line.time,
-            text: shown(inner),
-        }
-    }
 }
 
 /// All lines of one life that match one signature.
@@ -81,6 +74,10 @@ pub struct LifeSummary {
     pub ready_line: Option<u64>,
     /// The signal it was told to stop with.
     pub signal: Option<String>,
+    /// How long it had been serving clients when the signal arrived.
+    pub served_seconds: Option<i64>,
+    /// Truncated warnings and errors that matched nothing, since it became ready.
+    pub unreadable_warnings: u64,
     /// Its end, if it did not survive something.
     pub terminal: Option<Terminal>,
 }
@@ -104,6 +101,14 @@ pub struct Identity {
     pub removed_member_id: Option<String>,
 }
 
+impl Identity {
+    pub(super) fn note_foreign_cluster(&mut self, id: &String) {
+        if self.foreign_cluster_ids.len() < 8 && !self.foreign_cluster_ids.contains(id) {
+            self.foreign_cluster_ids.push(shown(id));
+        }
+    }
+}
+
 /// A Go crash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PanicSeen {
@@ -120,7 +125,14 @@ pub struct LogStats {
     pub lines: u64,
     /// Bytes read.
     pub bytes: u64,
-    /// Lines that were longer than what is looked at, and lost their end.
+    /// Lines that etcd wrote or that concern it.
+    pub recognized_lines: u64,
+    /// Lines of unknown origin. Blank lines and lines of other programs are not counted.
+    pub unrecognized_lines: u64,
+    /// Whether the log contains messages of k3s or RKE2.
+    #[serde(skip)]
+    pub rancher: bool,
+    /// Lines whose end is missing.
     pub cut_lines: u64,
     /// The time of the first line that has one.
     pub first_time: Option<Timestamp>,

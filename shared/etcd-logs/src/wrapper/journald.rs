@@ -1,56 +1,107 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::Peeled;
-use crate::format::rfc3339;
+use super::{Origin, Peeled};
+use crate::format::{rfc3339, time_of_day};
 use crate::line::Wrapper;
 
-const MONTHS: &[&str] = &[
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
-
-/// `Nov 22 07:32:27 host etcd[123]: <line>` or `2026-11-22T07:32:27+0000 host etcd[123]: <line>`
-/// (`-o short-iso`). The usual form has no year, so its time is not used.
+/// `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it. The
+/// date is skipped, so its language does not matter.
 pub(super) fn peel(line: &str) -> Option<Peeled<'_>> {
-    let (time, rest) = match line.get(..16) {
-        Some(stamp) if is_short_stamp(stamp) => (None, line.get(16..)?),
-        _ => {
-            let (stamp, rest) = line.split_once(' ')?;
-            (Some(rfc3339(stamp)?), rest)
-        }
+    let mut rest = line;
+    let mut next = || {
+        let text = rest.trim_ascii_start();
+        let end = text
+            .bytes()
+            .position(|b| matches!(b, b' ' | b'{' | b'"' | b'|'))
+            .unwrap_or(text.len());
+        let (word, after) = text.split_at(end);
+        rest = after;
+        (!word.is_empty()).then_some((word, after))
     };
-    let (host, rest) = rest.split_once(' ')?;
-    let (tag, text) = rest.split_once(": ")?;
-    // `docker logs --timestamps` begins with a time too, but no host and process follow it.
-    if host.contains([':', '{', '[']) || time.is_some() && !tag.ends_with(']') {
-        return None;
+    let (stamp, clock) = std::iter::from_fn(&mut next)
+        .take(6)
+        .find_map(|(word, _)| Some((word, clock(word)?)))?;
+    let mut host = "";
+    for _ in 0..3 {
+        let (word, text) = next()?;
+        let is_syslog =
+            stamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
+        if let Some(program) = program(word, is_syslog) {
+            let text = text.strip_prefix(' ').unwrap_or(text);
+            let mut peeled = Peeled::new(Wrapper::Journald, text);
+            peeled.label = host.into();
+            peeled.meta.wrapper_time = rfc3339(stamp);
+            peeled.meta.clock = Some(clock);
+            peeled.meta.origin = origin_of(program, text);
+            return Some(peeled);
+        }
+        if word.contains([':', '[', '/']) {
+            return None;
+        }
+        host = word;
     }
-    // The tag is a program, with its process id in brackets or without.
-    let program = tag
-        .strip_suffix(']')
-        .and_then(|tag| tag.split_once('['))
-        .map_or(tag, |(p, _)| p);
-    if program.is_empty() || program.contains(char::is_whitespace) {
-        return None;
-    }
-    let foreign = matches!(
-        program,
-        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd"
-    );
-    Some(Peeled {
-        time,
-        foreign: foreign && !text.contains("(etcd)"),
-        ..Peeled::new(Wrapper::Journald, text)
-    })
+    None
 }
 
-/// `Nov 22 07:32:27 ` (the day padded with a blank).
-fn is_short_stamp(stamp: &str) -> bool {
-    let bytes = stamp.as_bytes();
-    MONTHS.iter().any(|month| stamp.starts_with(month))
-        && bytes.iter().enumerate().skip(3).all(|(at, byte)| match at {
-            3 | 6 | 15 => *byte == b' ',
-            4 => *byte == b' ' || byte.is_ascii_digit(),
-            9 | 12 => *byte == b':',
-            _ => byte.is_ascii_digit(),
+/// The seconds in `07:32:27`, an ISO time, `1795332763.650000` or `[ 12.650000]`.
+fn clock(word: &str) -> Option<u32> {
+    let bytes = word.as_bytes();
+    time_of_day(bytes)
+        .or_else(|| time_of_day(bytes.get(10..)?.strip_prefix(b"T")?))
+        .or_else(|| {
+            let (seconds, fraction) = word.trim_matches(['[', ']']).split_once('.')?;
+            seconds.parse().ok().filter(|_| fraction.len() == 6)
         })
+}
+
+/// The program in a tag. An incomplete tag could be the start of a message, so it needs a known name
+/// or the classic syslog layout.
+fn program(word: &str, is_syslog: bool) -> Option<&str> {
+    let tag = word.strip_suffix(':');
+    let with_pid = tag
+        .unwrap_or(word)
+        .strip_suffix(']')
+        .and_then(|tag| tag.split_once('['))
+        .filter(|(_, pid)| pid.parse::<u32>().is_ok())
+        .map(|(name, _)| name);
+    let name = with_pid.or(tag)?;
+    let is_known = matches!(name, "etcd" | "kernel" | "systemd" | "k3s" | "rke2");
+    let is_message = matches!(name, "" | "error" | "panic" | "raft.node");
+    (is_known || !is_message && tag.is_some() && (with_pid.is_some() || is_syslog)).then_some(name)
+}
+
+/// Whether a journal entry of `program` concerns etcd.
+pub(crate) fn origin_of(program: &str, text: &str) -> Origin {
+    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    match program {
+        "etcd" => Origin::Etcd,
+        "kernel" if has(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
+            Origin::Unknown
+        }
+        "systemd" | "init.scope"
+            if has(&[
+                "etcd.service",
+                "etcd-member.service",
+                "k3s.service",
+                "rke2-server.service",
+            ]) =>
+        {
+            if has(&["oom", "OOM"]) {
+                Origin::Unknown
+            } else if has(&["status=9/KILL"]) {
+                Origin::Supervisor
+            } else {
+                Origin::Foreign
+            }
+        }
+        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Origin::Foreign,
+        // These embed etcd or pass its output on.
+        "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {
+            Origin::Unknown
+        }
+        _ if program.contains("etcd") => Origin::Etcd,
+        // Docker's journald driver uses the container ID.
+        _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Origin::Unknown,
+        _ => Origin::Unrelated,
+    }
 }

@@ -1,21 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What runtimes and supervisors put around a line: one file each and the list below.
+//! Finds etcd's record inside one line. Wrappers that carry information (a time, a host, a program
+//! or a split line) are parsed. Any other prefix is skipped by searching for the record.
 
-mod cri;
-mod docker_json;
 mod journald;
-mod k0s;
 mod peel;
 mod prefix;
+mod runtime;
 
-pub(crate) use peel::{Peeled, unwrap_line};
-
-/// Every wrapper, tried in this order and again on what is inside.
-const WRAPPERS: &[fn(&str) -> Option<Peeled<'_>>] = &[
-    docker_json::peel,
-    cri::peel,
-    k0s::peel,
-    journald::peel,
-    prefix::peel,
-];
+pub(crate) use journald::origin_of;
+pub(crate) use peel::{Joiner, Meta, Origin, Peeled, unwrap_line};
+pub(crate) use prefix::{label_of, log_stem};

@@ -1,27 +1,154 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::Peeled;
-use crate::format::rfc3339;
-use crate::line::Wrapper;
+//! What log viewers, grep and editors put in front of a line.
 
-/// What the clients of container logs put before a line: a time (`--timestamps`),
-/// `[pod/NAME/CONTAINER]` (`kubectl logs --prefix`), `NAME  | ` (docker compose).
-pub(super) fn peel(line: &str) -> Option<Peeled<'_>> {
-    if let Some((tag, rest)) = line
-        .strip_prefix("[pod/")
-        .and_then(|rest| rest.split_once("] "))
-        && !tag.contains(' ')
-    {
-        return Some(Peeled::new(Wrapper::Prefix, rest));
-    }
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use super::{Peeled, runtime};
+use crate::format::json::{split_string, unescape};
+use crate::format::{Head, rfc3339, time_of_day};
+use crate::line::{Wrapper, prefix};
+
+/// How far into a line a record may start.
+const PREFIX_BYTES: usize = 1024;
+
+/// `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
+pub(super) fn named(line: &str) -> Option<Peeled<'_>> {
     let (first, rest) = line.split_once(' ')?;
-    if let Some(time) = rfc3339(first) {
+    let (name, text) = match first.strip_prefix("[pod/") {
+        Some(path) => (path.split_once('/')?.0, rest),
+        None if first.starts_with(char::is_alphabetic) => {
+            (first, rest.trim_ascii_start().strip_prefix("| ")?)
+        }
+        None => return None,
+    };
+    Some(Peeled {
+        label: name.into(),
+        ..Peeled::new(Wrapper::Prefix, text)
+    })
+}
+
+/// The time that `--timestamps` adds.
+pub(super) fn timestamp(line: &str) -> Option<Peeled<'_>> {
+    let (time, text) = line.split_once(' ')?;
+    let mut peeled = Peeled::new(Wrapper::Prefix, text);
+    peeled.meta.wrapper_time = Some(rfc3339(time)?);
+    Some(peeled)
+}
+
+/// Any text in front of something that starts like a record or a wrapper.
+pub(super) fn any(line: &str) -> Option<Peeled<'_>> {
+    if ["{\"", "[{", "[\""]
+        .iter()
+        .any(|json| line.starts_with(json))
+    {
+        return None;
+    }
+    let mut in_word = false;
+    for (at, c) in prefix(line, PREFIX_BYTES).char_indices() {
+        let was_in_word = std::mem::replace(&mut in_word, c.is_alphanumeric());
+        if was_in_word && in_word || c == ' ' {
+            continue;
+        }
+        let (before, rest) = line.split_at(at);
+        let text: Cow<'_, str> = if rest.starts_with(r#"{\"level\""#) {
+            unescape(split_string(rest).map_or(rest, |(content, _)| content))
+        } else if rest.starts_with(r#"{""level"""#) {
+            rest.replace("\"\"", "\"").into()
+        } else if at > 0 && starts_record(rest) {
+            rest.into()
+        } else {
+            continue;
+        };
         return Some(Peeled {
-            time: Some(time),
-            ..Peeled::new(Wrapper::Prefix, rest)
+            label: label_of(before).into(),
+            prefix_words: before.split_ascii_whitespace().count(),
+            ..Peeled::new(Wrapper::Prefix, text)
         });
     }
-    let rest = rest.trim_start_matches(' ').strip_prefix("| ")?;
-    // A capnslog line has its bar behind three words.
-    (!first.is_empty() && !first.starts_with('{')).then(|| Peeled::new(Wrapper::Prefix, rest))
+    None
+}
+
+fn starts_record(text: &str) -> bool {
+    let is_envelope = || {
+        text.starts_with("{\"")
+            && ["\"log\"", "\"message\"", "\"msg\"", "_lines\""]
+                .iter()
+                .any(|key| prefix(text, 4 * PREFIX_BYTES).contains(key))
+    };
+    Head::of_record(text).is_some()
+        || is_envelope()
+        || text.starts_with("time=\"")
+        || runtime::cri(prefix(text, 64)).is_some()
+        || runtime::klog(text).is_some()
+}
+
+/// Quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
+pub(super) fn decoration(line: &str) -> Option<Peeled<'_>> {
+    let line = line.trim_ascii_start();
+    let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
+    let text = match rest.len() == line.len() {
+        true => line.strip_prefix('>')?,
+        false => rest
+            .strip_prefix([':', '\t'])
+            .or_else(|| rest.strip_prefix("  "))?,
+    };
+    Some(Peeled::new(Wrapper::Prefix, text))
+}
+
+/// The words of a prefix that identify a member. Dates, levels and counters change from line to
+/// line, so they are left out.
+pub(crate) fn label_of(prefix: &str) -> String {
+    const NOISE: &[&str] = &[
+        "etcd", "stderr", "stdout", "debug", "info", "notice", "warn", "warning", "error",
+        "critical", "fatal", "panic", "unknown", "ok", "changed",
+    ];
+    let bytes = prefix.as_bytes();
+    let has_date = bytes.windows(8).any(|window| time_of_day(window).is_some());
+    let mut label = String::new();
+    for word in prefix.split(|c: char| c.is_whitespace() || ",;|\"[]{}<>".contains(c)) {
+        let word = word.trim_end_matches(':');
+        let is_address =
+            word.starts_with(|c: char| c.is_ascii_hexdigit()) && word.parse::<IpAddr>().is_ok();
+        let word = if is_address {
+            word
+        } else {
+            word.split(':').next().unwrap_or(word)
+        };
+        let word = word.rsplit('=').next().unwrap_or(word);
+        let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/' || c == '.');
+        let is_date =
+            has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
+        if is_address
+            || is_name && !is_date && !NOISE.iter().any(|noise| noise.eq_ignore_ascii_case(word))
+        {
+            if !label.is_empty() {
+                label.push(' ');
+            }
+            label.push_str(log_stem(word));
+        }
+    }
+    label
+}
+
+/// The part of a path that stays the same when a log is rotated or its container restarts.
+pub(crate) fn log_stem(path: &str) -> &str {
+    for directory in ["containers/", "containers."] {
+        if let Some((_, file)) = path.split_once(directory)
+            && let Some((pod, _)) = file.split_once('_')
+        {
+            return pod;
+        }
+    }
+    let name_at = path.rfind(['/', '\\']).map_or(0, |at| at + 1);
+    let (directory, name) = path.split_at(name_at);
+    match name.split_once(".log") {
+        // The kubelet numbers the files of one container.
+        Some((number, _)) if number.parse::<u32>().is_ok() && directory.ends_with("etcd/") => {
+            directory
+        }
+        Some((stem, _)) => prefix(path, name_at + stem.len()),
+        None => path,
+    }
 }

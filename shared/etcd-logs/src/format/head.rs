@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use jiff::Timestamp;
+
+use super::go_crash::{is_crash, is_trace};
+use super::time::{epoch, leading_time};
+use crate::line::{Format, Level};
+
+/// What the first bytes of a line reveal.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Head {
+    pub(crate) format: Format,
+    pub(crate) level: Option<Level>,
+    pub(crate) time: Option<Timestamp>,
+    /// The offset of what follows the level and time.
+    pub(super) body: usize,
+}
+
+impl Head {
+    pub(crate) const PLAIN: Self = Self {
+        format: Format::Plain,
+        level: None,
+        time: None,
+        body: 0,
+    };
+
+    /// The head of a log record or Go crash that starts at the first byte of `line`.
+    #[inline]
+    pub(crate) fn of_record(line: &str) -> Option<Self> {
+        let bytes = line.as_bytes();
+        match bytes {
+            [b'{', ..] => zap_json(bytes),
+            [b'0'..=b'9', _, _, _, b'-', ..] => capnslog_or_console(bytes),
+            _ if is_crash(line) => Some(Self {
+                format: Format::GoPanic,
+                level: Some(Level::Panic),
+                ..Self::PLAIN
+            }),
+            _ => go_log(bytes),
+        }
+    }
+
+    /// The head of a line that contains no record.
+    pub(crate) fn of_text(line: &str) -> Self {
+        let format = if is_trace(line) {
+            Format::GoTrace
+        } else {
+            Format::Plain
+        };
+        Self {
+            format,
+            ..Self::PLAIN
+        }
+    }
+
+    /// Whether the process exits after this line.
+    pub(crate) fn is_terminal(self) -> bool {
+        self.level >= Some(Level::Panic)
+    }
+}
+
+/// `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
+/// reformatted are handled as JSON exports.
+#[inline]
+fn zap_json(line: &[u8]) -> Option<Head> {
+    let (level, rest) = zap_level(line.strip_prefix(br#"{"level":""#)?)?;
+    let rest = rest.strip_prefix(br#"","#)?;
+    let (time, rest) = match rest.strip_prefix(br#""ts":"#) {
+        Some([b'"', text @ ..]) => {
+            let (time, rest) = leading_time(text)?;
+            (Some(time), rest.strip_prefix(b"\"")?)
+        }
+        Some(number) => {
+            let (number, rest) = number.split_at(memchr::memchr(b',', number)?);
+            (epoch(number), rest)
+        }
+        None if rest.starts_with(br#""msg":"#) || rest.starts_with(br#""caller":"#) => (None, rest),
+        None => return None,
+    };
+    Some(Head {
+        format: Format::ZapJson,
+        level: Some(level),
+        time,
+        body: line.len() - rest.len(),
+    })
+}
+
+/// `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
+#[inline]
+fn capnslog_or_console(line: &[u8]) -> Option<Head> {
+    let (time, rest) = leading_time(line)?;
+    let (format, level, rest) = match rest {
+        [b' ', letter, b' ', b'|', rest @ ..] => {
+            let level = match letter {
+                b'C' => Level::Fatal,
+                b'E' => Level::Error,
+                b'W' => Level::Warning,
+                b'N' => Level::Notice,
+                b'I' => Level::Info,
+                b'D' | b'T' => Level::Debug,
+                _ => return None,
+            };
+            (Format::Capnslog, level, rest)
+        }
+        [b'\t', rest @ ..] => match zap_level(rest)? {
+            // Log stores also export a time and a level in front of the real record.
+            (level, [b'\t', rest @ ..])
+                if !matches!(rest, [b'{', ..] | [b'2', _, _, _, b'-', ..]) =>
+            {
+                (Format::ZapConsole, level, rest)
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Some(Head {
+        format,
+        level: Some(level),
+        time: Some(time),
+        body: line.len() - rest.len(),
+    })
+}
+
+/// Go's log package: `raft2026/11/22 07:32:27 INFO: …` (raft in 3.4),
+/// `WARNING: 2026/11/22 10:14:32 …` (gRPC) and `2026/11/22 10:14:32 http: …` (net/http).
+fn go_log(line: &[u8]) -> Option<Head> {
+    let (outer, rest) = go_level(line);
+    let rest = rest.strip_prefix(b"raft").unwrap_or(rest);
+    if rest.get(4) != Some(&b'/') {
+        return None;
+    }
+    let (time, rest) = leading_time(rest)?;
+    let (inner, rest) = go_level(rest.strip_prefix(b" ")?);
+    if rest.starts_with(b"{\"") {
+        return None;
+    }
+    Some(Head {
+        format: Format::GoLog,
+        level: outer.or(inner),
+        time: Some(time),
+        body: line.len() - rest.len(),
+    })
+}
+
+#[inline]
+fn zap_level(text: &[u8]) -> Option<(Level, &[u8])> {
+    Some(match text {
+        [b'i', ..] => (Level::Info, text.strip_prefix(b"info")?),
+        [b'w', ..] => (Level::Warning, text.strip_prefix(b"warn")?),
+        [b'e', ..] => (Level::Error, text.strip_prefix(b"error")?),
+        [b'f', ..] => (Level::Fatal, text.strip_prefix(b"fatal")?),
+        [b'p', ..] => (Level::Panic, text.strip_prefix(b"panic")?),
+        [b'd', b'p', ..] => (Level::Panic, text.strip_prefix(b"dpanic")?),
+        _ => (Level::Debug, text.strip_prefix(b"debug")?),
+    })
+}
+
+fn go_level(text: &[u8]) -> (Option<Level>, &[u8]) {
+    [
+        ("DEBUG: ", Level::Debug),
+        ("INFO: ", Level::Info),
+        ("WARN: ", Level::Warning),
+        ("WARNING: ", Level::Warning),
+        ("ERROR: ", Level::Error),
+        ("FATAL: ", Level::Fatal),
+        ("PANIC: ", Level::Panic),
+    ]
+    .into_iter()
+    .find_map(|(word, level)| Some((Some(level), text.strip_prefix(word.as_bytes())?)))
+    .unwrap_or((None, text))
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Splits JSON without copying it. Unlike a JSON library, it also reads what is left of an object
+//! that a pager has truncated.
+
+use std::borrow::Cow;
+
+/// Splits the text after an opening quote into the string's content and what follows it.
+#[inline]
+pub(crate) fn split_string(text: &str) -> Option<(&str, &str)> {
+    let bytes = text.as_bytes();
+    let mut at = 0;
+    loop {
+        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
+        if bytes.get(at) == Some(&b'"') {
+            return Some((text.get(..at)?, text.get(at + 1..)?));
+        }
+        at += 2;
+    }
+}
+
+/// Resolves the escapes of a JSON or Go string. An incomplete escape is dropped.
+pub(crate) fn unescape(text: &str) -> Cow<'_, str> {
+    if memchr::memchr(b'\\', text.as_bytes()).is_none() {
+        return Cow::Borrowed(text);
+    }
+    let mut out = String::with_capacity(text.len());
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        if c != '\\' {
+            out.push(c);
+            continue;
+        }
+        out.extend(match chars.next() {
+            Some('n') => Some('\n'),
+            Some('r') => Some('\r'),
+            Some('t') => Some('\t'),
+            Some('u') => (0..4)
+                .try_fold(0, |code, _| Some(code * 16 + chars.next()?.to_digit(16)?))
+                .and_then(char::from_u32),
+            other => other,
+        });
+    }
+    Cow::Owned(out)
+}
+
+/// Calls `field` with each name and still-escaped value in `text`, which starts inside an object.
+/// Returns `None` if the object is incomplete.
+#[inline]
+pub(super) fn for_each_field<'t>(
+    mut text: &'t str,
+    mut field: impl FnMut(&'t str, &'t str),
+) -> Option<()> {
+    loop {
+        text = text.strip_prefix(',').unwrap_or(text).trim_ascii_start();
+        if text.starts_with('}') {
+            return Some(());
+        }
+        let (name, rest) = split_string(text.strip_prefix('"')?)?;
+        let rest = rest.strip_prefix(':')?.trim_ascii_start();
+        let (value, rest) = match rest.strip_prefix('"') {
+            Some(string) => split_string(string).or_else(|| {
+                // Part of a message is useful. Part of an ID would name the wrong member.
+                if matches!(name, "msg" | "error") {
+                    field(name, string.trim_end_matches(['>', '…']));
+                }
+                None
+            })?,
+            None => split_unquoted(rest)?,
+        };
+        field(name, value);
+        text = rest;
+    }
+}
+
+/// Splits off a number, literal, array or object.
+fn split_unquoted(text: &str) -> Option<(&str, &str)> {
+    let (mut at, mut depth) = (0, 0_usize);
+    loop {
+        match text.as_bytes().get(at)? {
+            b',' | b'}' if depth == 0 => return text.split_at_checked(at),
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth = depth.checked_sub(1)?,
+            b'"' => at += split_string(text.get(at + 1..)?)?.0.len() + 1,
+            _ => {}
+        }
+        at += 1;
+    }
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+
+use super::json::{for_each_field, unescape};
+use super::{Head, is_source_location};
+use crate::line::{Format, LogLine, shown};
+use crate::wrapper::unwrap_line;
+
+/// Fields after this many are ignored. etcd's start line has about 60.
+const MAX_FIELDS: usize = 256;
+
+/// The fields that evidence shows: who, where and how long.
+const SHOWN_FIELDS: &[&str] = &[
+    "remote-peer-id",
+    "peer-id",
+    "remote-member-id",
+    "remote-peer-id-from",
+    "from",
+    "to",
+    "removed-member-id",
+    "remote-peer-server-name",
+    "remote-peer-cluster-id",
+    "local-member-cluster-id",
+    "address",
+    "remote-addr",
+    "alarm",
+    "took",
+    "exceeded-duration",
+    "clock-drift",
+    "path",
+    "filename",
+    "environment-variable",
+];
+
+/// A parsed line that borrows from the log.
+#[derive(Debug)]
+pub(crate) struct Record<'l> {
+    pub(crate) head: Head,
+    pub(crate) message: Cow<'l, str>,
+    /// Whether its JSON is incomplete.
+    pub(crate) truncated: bool,
+    source: Option<&'l str>,
+    /// Values are still escaped, because few of them are ever read.
+    fields: Vec<(&'l str, &'l str)>,
+}
+
+impl<'l> Record<'l> {
+    #[inline]
+    pub(crate) fn parse(line: &'l str, head: Head) -> Self {
+        let body = line.get(head.body..).unwrap_or_default().trim_ascii_start();
+        let mut record = Self {
+            head,
+            message: body.into(),
+            truncated: false,
+            source: None,
+            fields: Vec::new(),
+        };
+        match head.format {
+            Format::ZapJson => {
+                record.message = "".into();
+                record.read_fields(body);
+                record.truncated |= record.message.is_empty();
+            }
+            Format::ZapConsole => {
+                let (columns, fields) = body.split_once("\t{").unwrap_or((body, "}"));
+                record.source = columns
+                    .split('\t')
+                    .find(|column| is_source_location(column));
+                record.message = columns.rsplit('\t').next().unwrap_or_default().into();
+                record.read_fields(fields);
+            }
+            Format::Capnslog => {
+                if let Some(space) = memchr::memchr(b' ', body.as_bytes())
+                    && let (word, message) = body.split_at(space)
+                    && let Some(package) = word.strip_suffix(':')
+                {
+                    record.source = Some(package);
+                    record.message = message.trim_ascii_start().into();
+                }
+            }
+            Format::GoLog => record.source = line.starts_with("raft").then_some("raft"),
+            Format::GoPanic | Format::GoTrace | Format::Plain => {}
+        }
+        record
+    }
+
+    fn read_fields(&mut self, text: &'l str) {
+        self.fields.reserve_exact(12);
+        let complete = for_each_field(text, |name, value| match name {
+            "msg" => self.message = unescape(value),
+            "caller" => self.source = Some(value),
+            // A stack trace contains function names that read like errors.
+            "stacktrace" => {}
+            _ if self.fields.len() < MAX_FIELDS => self.fields.push((name, value)),
+            _ => {}
+        });
+        self.truncated = complete.is_none();
+    }
+
+    /// The value of a field, unless it is missing or empty.
+    #[inline]
+    pub(crate) fn field(&self, name: &str) -> Option<Cow<'l, str>> {
+        let (_, value) = self
+            .fields
+            .iter()
+            .find(|(known, value)| *known == name && !value.is_empty())?;
+        Some(unescape(value))
+    }
+
+    /// The message, then the value of each field.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        std::iter::once(Cow::Borrowed(&*self.message))
+            .chain(self.fields.iter().map(|(_, value)| unescape(value)))
+    }
+
+    /// The line as printable evidence: `message: error (field=value)`.
+    pub(crate) fn summary(&self) -> String {
+        let mut text = self.message.to_string();
+        if let Some(error) = self.field("error") {
+            let _ = write!(text, ": {error}");
+        }
+        let details: Vec<String> = SHOWN_FIELDS
+            .iter()
+            .filter_map(|name| Some(format!("{name}={}", self.field(name)?)))
+            .collect();
+        if !details.is_empty() {
+            let _ = write!(text, " ({})", details.join(", "));
+        }
+        shown(&text)
+    }
+}
+
+/// Removes the wrappers from one line of any bytes and parses what is inside.
+pub fn parse_line(raw: &[u8]) -> LogLine {
+    let raw = String::from_utf8_lossy(raw);
+    let raw = raw.trim_end_matches(['\r', '\n']);
+    let peeled = unwrap_line(raw);
+    let record = Record::parse(&peeled.text, peeled.meta.head);
+    LogLine {
+        raw: raw.to_owned(),
+        time: peeled.meta.time(),
+        level: record.head.level,
+        source: record.source.map(str::to_owned),
+        message: record.message.into_owned(),
+        fields: record
+            .fields
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), unescape(value).into_owned()))
+            .collect(),
+        format: record.head.format,
+        wrapper: peeled.meta.wrapper,
+    }
+}

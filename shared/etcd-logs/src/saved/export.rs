@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Exports that store each line as an entry with named fields.
+
+use jiff::Timestamp;
+
+use crate::format::rfc3339;
+use crate::line::prefix;
+
+/// Fields that hold the log line, best first.
+const MESSAGE: &[&str] = &[
+    "log",
+    "line",
+    "message",
+    "textpayload",
+    "raw",
+    "body",
+    "content",
+    "msg",
+];
+/// Fields that identify the member, best first.
+const LABEL: &[&str] = &[
+    "pod_name",
+    "podname",
+    "pod",
+    "hostname",
+    "host",
+    "node_name",
+    "node",
+    "instance",
+    "logstreamname",
+    "container_name",
+    "container",
+];
+
+/// One entry of an export.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Entry {
+    pub(super) message: Choice,
+    pub(super) label: Choice,
+    pub(super) program: String,
+    pub(super) time: Option<Timestamp>,
+}
+
+/// The best value seen so far, with its rank. A lower rank is better.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Choice(Option<(usize, String)>);
+
+impl Choice {
+    pub(super) fn offer(&mut self, rank: usize, value: &str) {
+        if self.0.as_ref().is_none_or(|(best, _)| rank < *best) {
+            self.0 = Some((rank, value.to_owned()));
+        }
+    }
+
+    pub(super) fn merge(&mut self, other: &Self) {
+        if let Some((rank, value)) = &other.0 {
+            self.offer(*rank, value);
+        }
+    }
+
+    pub(super) fn get(&self) -> Option<&str> {
+        self.0.as_ref().map(|(_, value)| value.as_str())
+    }
+}
+
+impl Entry {
+    /// Takes a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
+    pub(super) fn note(&mut self, name: &str, value: &str) {
+        let name = name.strip_suffix(".name").unwrap_or(name);
+        let name = name
+            .rsplit('.')
+            .next()
+            .unwrap_or(name)
+            .trim_start_matches(['_', '@']);
+        let rank = |names: &[&str]| {
+            names
+                .iter()
+                .position(|known| known.eq_ignore_ascii_case(name))
+        };
+        if let Some(rank) = rank(MESSAGE) {
+            self.message.offer(rank, value);
+        } else if let Some(rank) = rank(LABEL) {
+            self.label.offer(rank, prefix(value, 256));
+        } else if rank(&["timestamp", "time", "date"]).is_some() {
+            self.time = self.time.or_else(|| rfc3339(value));
+        } else if name == "REALTIME_TIMESTAMP" {
+            self.time = value
+                .parse()
+                .ok()
+                .and_then(|micros| Timestamp::from_microsecond(micros).ok());
+        } else if name == "SYSLOG_IDENTIFIER" {
+            prefix(value, 256).clone_into(&mut self.program);
+        }
+    }
+}
+
+/// Whether a line starts an entry of `journalctl -o verbose` or `-o export`.
+pub(super) fn starts_journal_entry(line: &str) -> bool {
+    line.starts_with("__CURSOR=") || line.ends_with(']') && line.contains(" [s=")
+}
+
+/// The name and value in `    _HOSTNAME=cp1`.
+pub(super) fn journal_field(line: &str) -> Option<(&str, &str)> {
+    let is_name = |name: &str| {
+        name.bytes()
+            .all(|b| matches!(b, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+    };
+    line.trim_ascii_start()
+        .split_once('=')
+        .filter(|(name, _)| is_name(name))
+}
+
+/// The header of a CSV or TSV export.
+#[derive(Debug)]
+pub(super) struct Table {
+    separator: char,
+    columns: Vec<String>,
+}
+
+impl Table {
+    /// The table that `line` starts, if one of its columns holds log lines.
+    pub(super) fn from_header(line: &str) -> Option<Self> {
+        if line.len() > 16 * 1024 || line.contains(['{', ':']) {
+            return None;
+        }
+        let separator = line.chars().find(|c| [',', ';', '\t'].contains(c))?;
+        let table = Self {
+            separator,
+            columns: cells(line, separator).collect(),
+        };
+        table.entry(line).is_some().then_some(table)
+    }
+
+    pub(super) fn entry(&self, row: &str) -> Option<Entry> {
+        let mut entry = Entry::default();
+        for (name, value) in self.columns.iter().zip(cells(row, self.separator)) {
+            entry.note(name, &value);
+        }
+        entry.message.get().is_some().then_some(entry)
+    }
+}
+
+fn cells(row: &str, separator: char) -> impl Iterator<Item = String> {
+    let mut quoted = false;
+    row.split(move |c| {
+        quoted ^= c == '"';
+        c == separator && !quoted
+    })
+    .map(|cell| match cell.strip_prefix('"') {
+        Some(inner) => inner
+            .strip_suffix('"')
+            .unwrap_or(inner)
+            .replace("\"\"", "\""),
+        None => cell.to_owned(),
+    })
+}

@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads one file and passes each record to the timeline of its member.
+
+use std::io::Read;
+
+use super::export::{Entry, Table, journal_field, starts_journal_entry};
+use super::input::{clean, read_blocks};
+use super::json_export::JsonExport;
+use super::layout::{Layout, continues, unframed, width};
+use super::members::{Stretch, join_by_member};
+use super::timeline::Timeline;
+use crate::catalogue::{Catalogue, Searched};
+use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};
+use crate::line::{Format, Wrapper, prefix};
+use crate::scan::{Line, Scanner};
+use crate::wrapper::{Joiner, Origin, Peeled, label_of, origin_of, unwrap_line};
+
+/// Returns one stretch for each member in the file. `blank` has read nothing and supplies the settings.
+pub(super) fn read_file<'c>(
+    catalogue: &'c Catalogue,
+    blank: Scanner<'c>,
+    input: &mut dyn Read,
+) -> Result<Vec<Stretch<'c>>, LogError> {
+    let mut reader = FileReader {
+        router: Router {
+            catalogue,
+            blank,
+            timelines: Vec::new(),
+            current: 0,
+            number: 0,
+            prefix_words: 0,
+            joiner: Joiner::default(),
+        },
+        lines: 0,
+        layout: None,
+        wrapped: String::new(),
+        json: JsonExport::default(),
+        journal: None,
+        table: None,
+    };
+    let bytes = read_blocks(input, &mut |block| reader.block(block))?;
+    reader.flush()?;
+    let mut stretches = Vec::new();
+    for timeline in reader.router.timelines {
+        stretches.extend(timeline.finish()?);
+    }
+    let (members, noise): (Vec<_>, Vec<_>) = stretches
+        .into_iter()
+        .partition(|stretch| stretch.scanner.stats.recognized_lines > 0);
+    let mut members = join_by_member(members)?;
+    let is_alone = members.len() == 1;
+    let stats = &mut members
+        .first_mut()
+        .ok_or(LogError::NotALog {
+            lines: reader.lines,
+        })?
+        .scanner
+        .stats;
+    stats.unrecognized_lines += noise
+        .iter()
+        .map(|stretch| stretch.scanner.stats.unrecognized_lines)
+        .sum::<u64>();
+    if is_alone {
+        (stats.lines, stats.bytes) = (reader.lines, bytes);
+    }
+    Ok(members)
+}
+
+/// Assembles records from the lines of a file.
+struct FileReader<'c> {
+    router: Router<'c>,
+    lines: u64,
+    layout: Option<Layout>,
+    /// The start of a line that a terminal wrapped.
+    wrapped: String,
+    json: JsonExport,
+    journal: Option<Entry>,
+    table: Option<Table>,
+}
+
+impl FileReader<'_> {
+    fn block(&mut self, block: &str) -> Result<(), LogError> {
+        let layout = *self.layout.get_or_insert_with(|| Layout::detect(block));
+        let catalogue = self.router.catalogue;
+        let mut occurrences = catalogue
+            .prefilter
+            .search(block.as_bytes())
+            .into_iter()
+            .peekable();
+        let mut candidates = Vec::new();
+        let mut start = 0;
+        while start < block.len() {
+            let end = memchr::memchr(b'\n', &block.as_bytes()[start..])
+                .map_or(block.len(), |at| start + at);
+            let line = &block[start..end];
+            let line = unframed(line.strip_suffix('\r').unwrap_or(line));
+            start = end + 1;
+            self.lines += 1;
+            if let Layout::Wrapped(columns) = layout {
+                self.wrapped_line(line, columns)?;
+                continue;
+            }
+            candidates.clear();
+            while let Some(occurrence) = occurrences.next_if(|occurrence| occurrence.end < end) {
+                catalogue.add_candidate(occurrence, &mut candidates);
+            }
+            self.router.number = self.lines;
+            let truncated = matches!(layout, Layout::Truncated(columns) if width(line) == columns);
+            self.line(line, &candidates, truncated)?;
+        }
+        Ok(())
+    }
+
+    fn wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
+        if self.wrapped.is_empty() || !continues(line) {
+            self.end_wrapped_line()?;
+            self.router.number = self.lines;
+        }
+        self.wrapped.push_str(line);
+        match columns.checked_sub(width(line)) {
+            _ if self.wrapped.len() > MAX_LINE_BYTES => return Err(LogError::LineTooLong),
+            Some(0) => {}
+            // Terminals drop a space in the last column when text is copied.
+            Some(1) => self.wrapped.push(' '),
+            _ => self.end_wrapped_line()?,
+        }
+        Ok(())
+    }
+
+    fn end_wrapped_line(&mut self) -> Result<(), LogError> {
+        let line = std::mem::take(&mut self.wrapped);
+        self.line(&line, &self.router.catalogue.candidates(&line), false)
+    }
+
+    #[inline]
+    fn line(
+        &mut self,
+        line: &str,
+        candidates: &[Searched],
+        truncated: bool,
+    ) -> Result<(), LogError> {
+        let in_export = self.json.is_open() || self.journal.is_some() || self.table.is_some();
+        if line.is_empty() || in_export && self.continue_export(line)? {
+            return Ok(());
+        }
+        let mut peeled = unwrap_line(line);
+        peeled.meta.truncated = truncated && peeled.meta.head.format != Format::ZapJson;
+        if self.router.joiner.concerns(&peeled) {
+            return self.router.route_new(line, peeled);
+        }
+        if peeled.meta.head.format == Format::Plain && !peeled.meta.is_foreign() {
+            if self.start_export(line, &peeled)? {
+                return Ok(());
+            }
+            peeled = self.router.without_learned_prefix(peeled);
+        }
+        self.router.route(&peeled, candidates)
+    }
+
+    fn start_export(&mut self, line: &str, peeled: &Peeled<'_>) -> Result<bool, LogError> {
+        if let Some(at) = JsonExport::start_in(&peeled.text) {
+            let (before, json) = peeled.text.split_at(at);
+            self.json.begin(if peeled.label.is_empty() {
+                label_of(before)
+            } else {
+                peeled.label.to_string()
+            });
+            self.json
+                .read(json, &mut |entry| self.router.entry(&entry))?;
+        } else if starts_journal_entry(line) {
+            self.journal = Some(Entry::default());
+        } else if let Some(table) = (self.lines <= 5)
+            .then(|| Table::from_header(line))
+            .flatten()
+        {
+            self.table = Some(table);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the line belongs to the export that is being read.
+    fn continue_export(&mut self, line: &str) -> Result<bool, LogError> {
+        if self.json.is_open() && self.json.continues_with(line) {
+            self.json
+                .read(line, &mut |entry| self.router.entry(&entry))?;
+        } else if let Some(entry) = &mut self.journal
+            && !starts_journal_entry(line)
+            && let Some((name, value)) = journal_field(line)
+        {
+            entry.note(name, value);
+        } else if let Some(entry) = self.table.as_ref().and_then(|table| table.entry(line)) {
+            self.router.entry(&entry)?;
+        } else {
+            self.end_export()?;
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    fn end_export(&mut self) -> Result<(), LogError> {
+        self.json.close(&mut |entry| self.router.entry(&entry))?;
+        self.journal
+            .take()
+            .map_or(Ok(()), |entry| self.router.entry(&entry))
+    }
+
+    fn flush(&mut self) -> Result<(), LogError> {
+        self.end_wrapped_line()?;
+        self.end_export()?;
+        self.router
+            .joiner
+            .flush()
+            .map_or(Ok(()), |line| self.router.route_new("", line))
+    }
+}
+
+/// Sorts records by the label of their wrapper.
+struct Router<'c> {
+    catalogue: &'c Catalogue,
+    blank: Scanner<'c>,
+    timelines: Vec<Timeline<'c>>,
+    /// The timeline of the previous record.
+    current: usize,
+    /// The current line number.
+    number: u64,
+    /// The number of words in front of the previous record.
+    prefix_words: usize,
+    joiner: Joiner,
+}
+
+impl Router<'_> {
+    fn entry(&mut self, entry: &Entry) -> Result<(), LogError> {
+        for line in clean(entry.message.get().unwrap_or_default()).lines() {
+            let mut peeled = unwrap_line(line);
+            if let Some(label) = entry.label.get().filter(|label| !label.is_empty()) {
+                peeled.label = label.into();
+            }
+            let meta = &mut peeled.meta;
+            meta.wrapper.get_or_insert(Wrapper::Export);
+            meta.wrapper_time = meta.wrapper_time.or(entry.time);
+            let origin = origin_of(&entry.program, line);
+            if meta.origin == Origin::Unknown || origin == Origin::Foreign {
+                meta.origin = origin;
+            }
+            self.route_new(line, peeled)?;
+        }
+        Ok(())
+    }
+
+    /// Routes text that was decoded or rejoined, so the search of its block does not apply.
+    fn route_new(&mut self, raw: &str, peeled: Peeled<'_>) -> Result<(), LogError> {
+        let whole = if self.joiner.concerns(&peeled) {
+            self.joiner.join(raw, peeled)
+        } else {
+            Some(peeled)
+        };
+        whole.map_or(Ok(()), |line| {
+            self.route(&line, &self.catalogue.candidates(&line.text))
+        })
+    }
+
+    /// Plain text has no recognizable start, so it is assumed to have the same kind of prefix as the
+    /// previous record.
+    fn without_learned_prefix<'l>(&self, line: Peeled<'l>) -> Peeled<'l> {
+        let mut rest = &*line.text;
+        for _ in 0..self.prefix_words {
+            rest = rest
+                .split_once([' ', '\t'])
+                .map_or("", |(_, rest)| rest.trim_ascii_start());
+        }
+        let before = prefix(&line.text, line.text.len() - rest.len());
+        let label = label_of(prefix(before, 1024));
+        let fits = match label.as_str() {
+            "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
+            label => self
+                .timelines
+                .iter()
+                .any(|timeline| timeline.label == label),
+        };
+        if !fits {
+            return line;
+        }
+        Peeled {
+            label: label.into(),
+            ..unwrap_line(rest).into_owned()
+        }
+        .inside(line)
+    }
+
+    #[inline]
+    fn route(&mut self, line: &Peeled<'_>, candidates: &[Searched]) -> Result<(), LogError> {
+        if line.text.is_empty() || line.meta.origin == Origin::Foreign {
+            return Ok(());
+        }
+        let is_record = line.meta.head.format.is_structured();
+        if is_record {
+            self.prefix_words = line.prefix_words;
+        } else if line.meta.is_foreign() {
+            return Ok(());
+        }
+        let stays = self
+            .timelines
+            .get(self.current)
+            .is_some_and(|timeline| match &*line.label {
+                "" => timeline.label.is_empty() || !is_record,
+                label => timeline.label == label,
+            });
+        if !stays {
+            self.select(prefix(&line.label, 1024))?;
+        }
+        self.timelines[self.current].push(&Line {
+            number: self.number,
+            text: &line.text,
+            meta: &line.meta,
+            candidates,
+        })
+    }
+
+    fn select(&mut self, label: &str) -> Result<(), LogError> {
+        let known = self
+            .timelines
+            .iter()
+            .position(|timeline| timeline.label == label);
+        self.current = known.unwrap_or(self.timelines.len());
+        if self.current == MAX_MEMBERS {
+            return Err(LogError::TooManyMembers);
+        }
+        if known.is_none() {
+            self.timelines
+                .push(Timeline::new(label.to_owned(), self.blank.empty()));
+        }
+        Ok(())
+    }
+}

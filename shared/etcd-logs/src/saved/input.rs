@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Turns bytes into blocks of whole lines of clean text.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::io::{self, Cursor, Read};
+
+use encoding_rs::{UTF_16BE, UTF_16LE};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use flate2::read::MultiGzDecoder;
+use memchr::{memchr, memchr3, memrchr};
+
+use crate::error::{LogError, MAX_EXPANSION, MAX_LINE_BYTES, MAX_UNPACKED_BYTES};
+
+/// Small enough to stay in the processor's cache between passes.
+const BLOCK_BYTES: usize = 192 * 1024;
+
+/// Calls `block` with consecutive blocks of whole lines, and returns the size of the text.
+pub(super) fn read_blocks(
+    reader: &mut dyn Read,
+    block: &mut dyn FnMut(&str) -> Result<(), LogError>,
+) -> Result<u64, LogError> {
+    let stored = Cell::new(0);
+    let (mut start, mut reader) = peek(Counter {
+        reader,
+        bytes: &stored,
+    })?;
+    let is_gzip = start.starts_with(&[0x1f, 0x8b]);
+    if is_gzip {
+        (start, reader) = peek(MultiGzDecoder::new(reader))?;
+    }
+    let utf16 = match start.as_slice() {
+        [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(UTF_16LE),
+        [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => Some(UTF_16BE),
+        _ => None,
+    };
+    if utf16.is_some() {
+        (start, reader) = peek(
+            DecodeReaderBytesBuilder::new()
+                .encoding(utf16)
+                .build(reader),
+        )?;
+    }
+    refuse_binary(&start)?;
+
+    let mut buffer = Vec::new();
+    let (mut kept, mut total) = (0, 0);
+    loop {
+        if buffer.len() < kept + BLOCK_BYTES {
+            buffer.extend_from_slice(&vec![0; 2 * BLOCK_BYTES]);
+        }
+        let read =
+            fill(&mut reader, &mut buffer[kept..kept + BLOCK_BYTES]).map_err(LogError::Read)?;
+        total += read as u64;
+        if is_gzip
+            && (total > MAX_UNPACKED_BYTES
+                || total > stored.get().saturating_mul(MAX_EXPANSION).max(16 << 20))
+        {
+            return Err(LogError::UnpacksTooLarge);
+        }
+        let fresh = &buffer[kept..kept + read];
+        if kept + memchr(b'\n', fresh).unwrap_or(read) > MAX_LINE_BYTES {
+            return Err(LogError::LineTooLong);
+        }
+        let is_last = read < BLOCK_BYTES;
+        let end = if is_last {
+            kept + read
+        } else {
+            memrchr(b'\n', fresh).map_or(0, |at| kept + at + 1)
+        };
+        if end > 0 {
+            let bytes = &buffer[..end];
+            // Strict validation is several times faster than the lossy conversion.
+            let text = std::str::from_utf8(bytes)
+                .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
+            block(&clean(&text))?;
+            buffer.copy_within(end..kept + read, 0);
+        }
+        if is_last {
+            return Ok(total);
+        }
+        kept = kept + read - end;
+    }
+}
+
+struct Counter<'r> {
+    reader: &'r mut dyn Read,
+    bytes: &'r Cell<u64>,
+}
+
+impl Read for Counter<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.reader.read(buffer)?;
+        self.bytes.set(self.bytes.get() + read as u64);
+        Ok(read)
+    }
+}
+
+/// The first bytes of `reader`, and a reader that still starts with them.
+fn peek<'r>(mut reader: impl Read + 'r) -> Result<(Vec<u8>, Box<dyn Read + 'r>), LogError> {
+    let mut start = vec![0; 4096];
+    let read = fill(&mut reader, &mut start).map_err(LogError::Read)?;
+    start.truncate(read);
+    Ok((start.clone(), Box::new(Cursor::new(start).chain(reader))))
+}
+
+/// Reads until `buffer` is full or the input ends.
+fn fill(reader: &mut dyn Read, buffer: &mut [u8]) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        match reader.read(&mut buffer[filled..]) {
+            Ok(0) => break,
+            Ok(read) => filled += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(filled)
+}
+
+fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
+    const MAGIC: &[(usize, &[u8], &str, &str)] = &[
+        (
+            0,
+            b"\x28\xb5\x2f\xfd",
+            "zstd-compressed data",
+            "zstdcat FILE | kubectl etcd-health logs -",
+        ),
+        (
+            0,
+            b"\xfd7zXZ",
+            "xz-compressed data",
+            "xzcat FILE | kubectl etcd-health logs -",
+        ),
+        (
+            0,
+            b"BZh",
+            "bzip2-compressed data",
+            "bzcat FILE | kubectl etcd-health logs -",
+        ),
+        (
+            0,
+            b"PK\x03\x04",
+            "a zip archive",
+            "unzip -p FILE LOG | kubectl etcd-health logs -",
+        ),
+        (
+            257,
+            b"ustar",
+            "a tar archive",
+            "tar -xOf FILE LOG | kubectl etcd-health logs -",
+        ),
+        (
+            0,
+            b"LPKSHHRH",
+            "a binary journal",
+            "journalctl --file FILE | kubectl etcd-health logs -",
+        ),
+        (
+            16,
+            b"\xed\xda\x0c\xed",
+            "a database",
+            "kubectl etcd-health db FILE",
+        ),
+    ];
+    if start.is_empty() {
+        return Err(LogError::Empty);
+    }
+    for (offset, magic, what, remedy) in MAGIC {
+        if start
+            .get(*offset..)
+            .is_some_and(|rest| rest.starts_with(magic))
+        {
+            return Err(LogError::NotText { what, remedy });
+        }
+    }
+    // NUL bytes are allowed: power failures and copytruncate rotation leave runs of them.
+    let text = start.iter().filter(|byte| **byte != 0);
+    let control = text
+        .clone()
+        .filter(|byte| **byte < 0x20 && !b"\n\r\t\x1b".contains(byte));
+    if control.count() * 12 > text.count() {
+        return Err(LogError::NotText {
+            what: "binary data",
+            remedy: "kubectl etcd-health db FILE",
+        });
+    }
+    Ok(())
+}
+
+/// Undoes what terminals, browsers, word processors and rsyslog do to text.
+pub(super) fn clean(text: &str) -> Cow<'_, str> {
+    const REPLACED: &[(&str, &str)] = &[
+        ("\0", ""),
+        ("\u{feff}", ""),
+        ("\u{a0}", " "),
+        ("“", "\""),
+        ("”", "\""),
+        ("„", "\""),
+        ("‘", "'"),
+        ("’", "'"),
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&#39;", "'"),
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&amp;", "&"),
+        ("#011", "\t"),
+    ];
+    let bytes = text.as_bytes();
+    let mut text = Cow::Borrowed(text);
+    if memchr(b'\n', bytes).is_none() && memchr(b'\r', bytes).is_some() {
+        text = text.replace('\r', "\n").into();
+    }
+    if memchr(0x1b, bytes).is_some() {
+        let mut parts = text.split('\x1b');
+        let first = parts.next();
+        let rest = parts.map(|part| {
+            let code = part
+                .strip_prefix('[')
+                .map(|code| code.trim_start_matches(|c| matches!(c, '0'..='?')));
+            code.and_then(|code| code.strip_prefix(|c: char| c.is_ascii_alphabetic()))
+                .unwrap_or(part)
+        });
+        text = first.into_iter().chain(rest).collect::<String>().into();
+    }
+    if memchr3(0, b'&', b'#', bytes).is_some() || !bytes.is_ascii() {
+        for (from, to) in REPLACED {
+            if memchr::memmem::find(text.as_bytes(), from.as_bytes()).is_some() {
+                text = text.replace(from, to).into();
+            }
+        }
+    }
+    text
+}

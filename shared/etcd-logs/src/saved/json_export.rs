@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds log lines in JSON of any layout. It reads line by line, because an export can be larger than
+//! memory, incomplete, or surrounded by other text.
+
+use std::fmt::Write as _;
+
+use super::export::Entry;
+use crate::error::{LogError, MAX_NESTING};
+use crate::format::json::{split_string, unescape};
+use crate::line::prefix;
+use crate::matching::SEARCHED_BYTES;
+
+/// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
+const LINE_ARRAYS: &[&str] = &["", "msg", "values", "log", "logs"];
+
+type Sink<'s> = &'s mut dyn FnMut(Entry) -> Result<(), LogError>;
+
+/// An open object or array.
+#[derive(Debug, Default)]
+struct Container {
+    is_array: bool,
+    /// Its name in the nearest enclosing object.
+    name: String,
+    /// The name whose value comes next.
+    key: Option<String>,
+    entry: Entry,
+    /// The object's own fields as JSON, in case it is a zap record that a tool reformatted.
+    level: String,
+    time: String,
+    fields: String,
+}
+
+/// A JSON document that is being read.
+#[derive(Debug, Default)]
+pub(super) struct JsonExport {
+    open: Vec<Container>,
+    /// The label of the text in front of the document.
+    label: String,
+    found: bool,
+}
+
+impl JsonExport {
+    pub(super) fn is_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    /// Where a document starts in a line that holds no record.
+    pub(super) fn start_in(line: &str) -> Option<usize> {
+        match line.strip_prefix(['{', '[']).map(str::trim_ascii_start) {
+            Some(rest) => (rest.is_empty() || rest.starts_with(['"', '{', '['])).then_some(0),
+            None => line.ends_with("=> {").then(|| line.len() - 1),
+        }
+    }
+
+    /// Whether a line can be part of the open document.
+    pub(super) fn continues_with(&self, line: &str) -> bool {
+        let expects_key = self
+            .open
+            .last()
+            .is_some_and(|open| !open.is_array && open.key.is_none());
+        match line.trim_ascii().as_bytes() {
+            [b'{' | b'[', ..] => !expects_key,
+            [] | [b'"' | b'}' | b']' | b',', ..] => true,
+            word => !word.contains(&b' '),
+        }
+    }
+
+    pub(super) fn begin(&mut self, label: String) {
+        (self.label, self.found) = (label, false);
+    }
+
+    pub(super) fn read(&mut self, mut text: &str, sink: Sink<'_>) -> Result<(), LogError> {
+        loop {
+            text = text.trim_start_matches([' ', '\t', ',', ':']);
+            let mut chars = text.chars();
+            let Some(first) = chars.next() else {
+                return Ok(());
+            };
+            let mut rest = chars.as_str();
+            match first {
+                '{' | '[' => self.push(first == '[')?,
+                '}' | ']' => self.pop(sink)?,
+                '"' => {
+                    let Some((string, after)) = split_string(rest) else {
+                        self.scalar(rest, "\"", sink)?;
+                        return self.close(sink);
+                    };
+                    self.scalar(string, "\"", sink)?;
+                    rest = after;
+                }
+                _ => {
+                    let word;
+                    (word, rest) = text.split_at(text.find([',', '}', ']']).unwrap_or(text.len()));
+                    self.scalar(word, "", sink)?;
+                }
+            }
+            text = rest;
+        }
+    }
+
+    /// Ends an incomplete document.
+    pub(super) fn close(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
+        while self.is_open() {
+            self.pop(sink)?;
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, is_array: bool) -> Result<(), LogError> {
+        if self.open.len() == MAX_NESTING {
+            return Err(LogError::NestedTooDeeply);
+        }
+        let name = self
+            .open
+            .last_mut()
+            .map(|parent| parent.key.take().unwrap_or_else(|| parent.name.clone()));
+        self.open.push(Container {
+            is_array,
+            name: name.unwrap_or_default(),
+            ..Container::default()
+        });
+        Ok(())
+    }
+
+    fn scalar(&mut self, value: &str, quote: &str, sink: Sink<'_>) -> Result<(), LogError> {
+        let Some(open) = self.open.last_mut() else {
+            return Ok(());
+        };
+        if open.is_array {
+            let holds_lines =
+                LINE_ARRAYS.contains(&open.name.as_str()) || open.name.ends_with("lines");
+            if holds_lines && !value.bytes().all(|b| b.is_ascii_digit()) {
+                let mut entry = Entry::default();
+                entry.message.offer(0, &unescape(value));
+                return self.emit(entry, sink);
+            }
+            return Ok(());
+        }
+        let Some(key) = open.key.take() else {
+            open.key = Some(prefix(value, 256).to_owned());
+            return Ok(());
+        };
+        let name = if key == "name" { &open.name } else { &key };
+        // A value this long is a whole log, and keeping one per nesting level would take too much memory.
+        if value.len() > SEARCHED_BYTES {
+            let mut entry = Entry::default();
+            entry.note(name, &unescape(value));
+            return if entry.message.get().is_some() {
+                self.emit(entry, sink)
+            } else {
+                Ok(())
+            };
+        }
+        open.entry.note(name, &unescape(value));
+        match key.as_str() {
+            "level" => open.level = prefix(value, 16).to_ascii_lowercase(),
+            "ts" => open.time = format!(",\"ts\":{quote}{}{quote}", prefix(value, 64)),
+            "msg" if open.fields.len() < SEARCHED_BYTES => {
+                open.fields.insert_str(0, &format!(",\"msg\":\"{value}\""))
+            }
+            _ if open.fields.len() + value.len() < SEARCHED_BYTES / 4 => {
+                let _ = write!(open.fields, ",\"{key}\":{quote}{value}{quote}");
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn pop(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
+        let Some(Container {
+            mut entry,
+            level,
+            time,
+            fields,
+            ..
+        }) = self.open.pop()
+        else {
+            return Ok(());
+        };
+        if !level.is_empty() && fields.starts_with(",\"msg\":") {
+            entry
+                .message
+                .offer(0, &format!("{{\"level\":\"{level}\"{time}{fields}}}"));
+        }
+        match self.open.last_mut() {
+            // The label and the message are often in different objects of the same entry.
+            Some(parent) if !parent.is_array => {
+                parent.entry.message.merge(&entry.message);
+                parent.entry.label.merge(&entry.label);
+                parent.entry.time = parent.entry.time.or(entry.time);
+                Ok(())
+            }
+            _ if entry.message.get().is_some() => self.emit(entry, sink),
+            // A document without log lines counts as one unrecognized line.
+            None if !self.found => {
+                entry.message.offer(0, "{}");
+                self.emit(entry, sink)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn emit(&mut self, mut entry: Entry, sink: Sink<'_>) -> Result<(), LogError> {
+        self.found = true;
+        for outer in self.open.iter().rev() {
+            entry.label.merge(&outer.entry.label);
+        }
+        entry.label.offer(usize::MAX, &self.label);
+        sink(entry)
+    }
+}

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Detects text that was copied from a terminal, which wraps or truncates lines at its width.
+
+use std::ops::RangeInclusive;
+
+use super::export::{Table, starts_journal_entry};
+use crate::format::Record;
+use crate::line::Format;
+use crate::wrapper::unwrap_line;
+
+/// Plausible terminal widths.
+const WIDTHS: RangeInclusive<usize> = 60..=1024;
+
+/// What happened to long lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    Intact,
+    /// They continue on the next line after this many characters.
+    Wrapped(usize),
+    /// They end after this many characters.
+    Truncated(usize),
+}
+
+impl Layout {
+    /// Decides by the longest lines in the first block of a file.
+    pub(super) fn detect(block: &str) -> Self {
+        let lines: Vec<&str> = block.lines().take(2000).map(unframed).collect();
+        let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
+        let is_export = lines
+            .iter()
+            .take(5)
+            .any(|line| starts_journal_entry(line) || Table::from_header(line).is_some());
+        if is_export || !WIDTHS.contains(&widest) {
+            return Self::Intact;
+        }
+        let (mut full, mut continued, mut incomplete) = (0, 0, 0);
+        let mut wordings = Vec::new();
+        for (number, line) in lines.iter().enumerate() {
+            if width(line) < widest || !starts_record(line) {
+                continue;
+            }
+            full += 1;
+            continued += usize::from(lines.get(number + 1).is_some_and(|next| continues(next)));
+            let peeled = unwrap_line(line);
+            let record = Record::parse(&peeled.text, peeled.meta.head);
+            if record.head.format == Format::ZapJson {
+                incomplete += usize::from(record.truncated);
+            } else {
+                incomplete += usize::from(ends_abruptly(&record.message));
+                wordings.push(
+                    record
+                        .message
+                        .replace(|c: char| c.is_ascii_hexdigit(), "")
+                        .chars()
+                        .take(12)
+                        .collect::<String>(),
+                );
+            }
+        }
+        wordings.sort_unstable();
+        wordings.dedup();
+        // Repeats of one message have the same length anyway. Different messages rarely do.
+        let is_limit = incomplete > 0 || wordings.len() > 2;
+        if continued * 2 > full && (is_limit || continued > 1 && !wordings.is_empty()) {
+            Self::Wrapped(widest)
+        } else if is_limit {
+            Self::Truncated(widest)
+        } else {
+            Self::Intact
+        }
+    }
+}
+
+pub(super) fn width(line: &str) -> usize {
+    line.chars().count()
+}
+
+/// A line without the border that k9s and similar tools draw around it.
+#[inline]
+pub(super) fn unframed(line: &str) -> &str {
+    match line.strip_prefix('│') {
+        Some(inner) => inner
+            .strip_prefix(' ')
+            .unwrap_or(inner)
+            .trim_end()
+            .trim_end_matches('│')
+            .trim_end(),
+        None => line,
+    }
+}
+
+/// Whether a line can be the rest of the previous line.
+pub(super) fn continues(line: &str) -> bool {
+    // etcd 3.4 starts with a warning that has no time.
+    !line.is_empty() && !line.contains("[WARNING] ") && !starts_record(line)
+}
+
+fn starts_record(line: &str) -> bool {
+    let meta = unwrap_line(line).meta;
+    !matches!(meta.head.format, Format::Plain | Format::GoTrace)
+        || meta.clock.is_some()
+        || meta.wrapper_time.is_some()
+}
+
+fn ends_abruptly(message: &str) -> bool {
+    let count = |c: char| message.matches(c).count();
+    let quotes = count('"') - message.matches("\\\"").count();
+    message.ends_with('…') || message.ends_with('>') && !message.contains('<') || count('(') > count(')') || quotes % 2 == 1
+        // A slow request in 3.4 is the usual long line, and its last words identify it.
+        || message.contains("request \"") && !message.contains(" to execute") && !message.contains("err is")
+}

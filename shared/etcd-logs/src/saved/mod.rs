@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads logs as people save them, in one pass and in bounded memory.
+//!
+//! ```text
+//! bytes → input → layout → export → wrapper → timeline (one per label) → members
+//! ```
+
+mod export;
+mod file;
+mod input;
+mod json_export;
+mod layout;
+mod members;
+mod timeline;
+
+pub use members::{MemberLog, SavedLogs};

@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Puts the lines with one label in time order.
+//!
+//! The first lines are held back until their direction is clear. A newest-first log is then reversed
+//! batch by batch. Where time jumps back or another member appears, a new stretch begins.
+
+use std::cmp::Ordering;
+
+use super::members::{JITTER_SECONDS, Stretch, join_by_member};
+use crate::catalogue::Searched;
+use crate::error::{LogError, MAX_MEMBERS};
+use crate::line::Format;
+use crate::scan::{Line, OtherMember, Scanner};
+use crate::wrapper::Meta;
+
+/// The size of a batch. It may grow to four times this while the direction is unclear.
+const BATCH_BYTES: usize = 96 * 1024;
+
+struct HeldLine {
+    number: u64,
+    text: String,
+    meta: Meta,
+    candidates: Vec<Searched>,
+}
+
+pub(super) struct Timeline<'c> {
+    pub(super) label: String,
+    oldest_first: bool,
+    batch: Vec<HeldLine>,
+    batch_bytes: usize,
+    /// Steps forward in time minus steps back, among the lines that were held.
+    trend: i64,
+    /// The last value of each clock: one per format, and the wrapper's.
+    held_times: [Option<i128>; 5],
+    /// The last second of each format. Formats can differ in zone and precision.
+    seconds: [i64; 4],
+    current: Scanner<'c>,
+    /// In a newest-first log, the stretch that follows the batch in time.
+    newer: Option<Stretch<'c>>,
+    finished: Vec<Stretch<'c>>,
+}
+
+impl<'c> Timeline<'c> {
+    pub(super) fn new(label: String, current: Scanner<'c>) -> Self {
+        Self {
+            label,
+            oldest_first: false,
+            batch: Vec::new(),
+            batch_bytes: 0,
+            trend: 0,
+            held_times: [None; 5],
+            seconds: [i64::MIN; 4],
+            current,
+            newer: None,
+            finished: Vec::new(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn push(&mut self, line: &Line<'_>) -> Result<(), LogError> {
+        if self.oldest_first {
+            self.scan(line);
+        } else {
+            self.hold(line);
+        }
+        if self.finished.len() > 2 * MAX_MEMBERS {
+            self.finished = join_by_member(std::mem::take(&mut self.finished))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self) -> Result<Vec<Stretch<'c>>, LogError> {
+        if !self.batch.is_empty() {
+            self.scan_batch();
+        }
+        self.switch_to(self.current.empty());
+        self.finished.extend(self.newer);
+        join_by_member(self.finished)
+    }
+
+    fn hold(&mut self, line: &Line<'_>) {
+        let meta = *line.meta;
+        let (clock, time) = match meta.head.time {
+            Some(time) => (clock_of(meta.head.format), Some(time.as_nanosecond())),
+            None => (
+                4,
+                meta.clock
+                    .map(i128::from)
+                    .or(meta.wrapper_time.map(|time| time.as_nanosecond())),
+            ),
+        };
+        if let Some(time) = time {
+            self.trend += self.held_times[clock]
+                .replace(time)
+                .map_or(Ordering::Equal, |last| time.cmp(&last)) as i64;
+        }
+        self.batch_bytes += line.text.len() + size_of::<HeldLine>();
+        self.batch.push(HeldLine {
+            number: line.number,
+            text: line.text.to_owned(),
+            meta,
+            candidates: line.candidates.to_vec(),
+        });
+        // Ending a batch at a timed line keeps a crash together with its trace.
+        let can_end = time.is_some() && self.trend != 0;
+        if self.batch_bytes
+            > if can_end {
+                BATCH_BYTES
+            } else {
+                4 * BATCH_BYTES
+            }
+        {
+            self.scan_batch();
+        }
+    }
+
+    fn scan_batch(&mut self) {
+        let mut batch = std::mem::take(&mut self.batch);
+        self.batch_bytes = 0;
+        self.oldest_first = self.trend > 0;
+        let reversed = self.trend < 0;
+        if reversed {
+            batch.reverse();
+            self.switch_to(self.current.empty());
+        }
+        let first = self.finished.len();
+        for held in &batch {
+            self.scan(&Line {
+                number: held.number,
+                text: &held.text,
+                meta: &held.meta,
+                candidates: &held.candidates,
+            });
+        }
+        if !reversed {
+            return;
+        }
+        self.switch_to(self.current.empty());
+        if let Some(newer) = self.newer.take() {
+            match self.finished.last_mut() {
+                Some(last) if last.is_same_member(&newer) && !last.overlaps(&newer) => {
+                    last.scanner.append(newer.scanner)
+                }
+                _ => self.finished.push(newer),
+            }
+        }
+        self.newer = (first < self.finished.len()).then(|| self.finished.remove(first));
+        // One batch in the other direction is enough to change the decision.
+        self.trend = -1;
+    }
+
+    #[inline]
+    fn scan(&mut self, line: &Line<'_>) {
+        if let Some(time) = line.meta.head.time {
+            let (clock, second) = (clock_of(line.meta.head.format), time.as_second());
+            if second + JITTER_SECONDS < self.seconds[clock] {
+                self.switch_to(self.current.empty());
+            }
+            self.seconds[clock] = second;
+        }
+        if let Some(other) = self.current.take(line, self.label.is_empty()) {
+            self.change_member(other, line);
+        }
+    }
+
+    #[cold]
+    fn change_member(&mut self, other: OtherMember, line: &Line<'_>) {
+        let next = match other {
+            OtherMember::Name => self.current.split_off_start(),
+            OtherMember::Id(id) => {
+                let known = self.finished.iter().rposition(|stretch| {
+                    stretch.scanner.member_id() == Some(&id)
+                        && stretch.scanner.stats.last_time <= line.meta.time()
+                });
+                known.map_or_else(
+                    || self.current.empty(),
+                    |at| self.finished.remove(at).scanner,
+                )
+            }
+        };
+        self.switch_to(next);
+        self.current.take(line, false);
+    }
+
+    #[cold]
+    fn switch_to(&mut self, next: Scanner<'c>) {
+        let scanner = std::mem::replace(&mut self.current, next);
+        self.seconds = [i64::MIN; 4];
+        if scanner.stats.lines > 0 {
+            self.finished.push(Stretch {
+                label: self.label.clone(),
+                files: Vec::new(),
+                scanner,
+            });
+        }
+    }
+}
+
+fn clock_of(format: Format) -> usize {
+    match format {
+        Format::ZapJson => 0,
+        Format::Capnslog => 1,
+        Format::ZapConsole => 2,
+        _ => 3,
+    }
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Joins and splits stretches of a log. Joining scanned stretches puts a log in time order without
+//! keeping its lines in memory.
+
+use super::life::Life;
+use super::scanner::Scanner;
+
+impl Scanner<'_> {
+    /// A scanner with the same settings that has read nothing.
+    pub(crate) fn empty(&self) -> Self {
+        Self::new(self.catalogue, self.given, self.file.clone())
+    }
+
+    /// The ID of the member that wrote the last lines.
+    pub(crate) fn member_id(&self) -> Option<&str> {
+        self.life
+            .member_id
+            .as_deref()
+            .or(self.identity.member_id.as_deref())
+    }
+
+    /// Adds the stretch that follows this one in time.
+    pub(crate) fn append(&mut self, mut later: Self) {
+        if let Some(opening) = later.opening {
+            self.life.continue_with(self.catalogue, opening);
+            let same_start = self.life.continues_with(later.first_step);
+            if self.stats.starts == 0 {
+                self.first_step = later.first_step;
+            }
+            self.stats.starts -= u64::from(same_start);
+            later.life.summary.number += self.stats.starts;
+            let old = std::mem::replace(&mut self.life, later.life);
+            if !same_start {
+                self.retire(old);
+            }
+            if let Some(mut previous) = later.previous {
+                previous.summary.number += self.stats.starts;
+                self.history.absorb_life(self.previous.replace(previous));
+            }
+            self.history.absorb(later.history);
+        } else {
+            self.life.continue_with(self.catalogue, later.life);
+        }
+
+        let (stats, more) = (&mut self.stats, later.stats);
+        stats.lines += more.lines;
+        stats.bytes += more.bytes;
+        stats.cut_lines += more.cut_lines;
+        stats.recognized_lines += more.recognized_lines;
+        stats.unrecognized_lines += more.unrecognized_lines;
+        stats.starts += more.starts;
+        stats.crashes += more.crashes;
+        stats.rancher |= more.rancher;
+        stats.first_time = stats.first_time.into_iter().chain(more.first_time).min();
+        stats.last_time = stats.last_time.max(more.last_time);
+        stats.format = stats.format.or(more.format);
+        stats.wrapper = stats.wrapper.or(more.wrapper);
+
+        let (identity, newer) = (&mut self.identity, later.identity);
+        for (slot, value) in [
+            (&mut identity.name, newer.name),
+            (&mut identity.member_id, newer.member_id),
+            (&mut identity.cluster_id, newer.cluster_id),
+            (&mut identity.data_dir, newer.data_dir),
+            (&mut identity.version, newer.version),
+            (&mut identity.removed_member_id, newer.removed_member_id),
+        ] {
+            *slot = value.or(slot.take());
+        }
+        for cluster in &newer.foreign_cluster_ids {
+            identity.note_foreign_cluster(cluster);
+        }
+    }
+
+    /// Moves the start that is in progress to a new scanner. etcd logs its name a few lines into a
+    /// start, so only then does the start turn out to be another member's.
+    pub(crate) fn split_off_start(&mut self) -> Self {
+        let mut other = self.empty();
+        if !self.life.continues_with(3) {
+            return other;
+        }
+        self.stats.crashes -= u64::from(self.previous.as_ref().is_some_and(Life::crashed));
+        let before = self.previous.take().or_else(|| self.opening.take());
+        other.life = std::mem::replace(&mut self.life, before.unwrap_or_default());
+        self.stats.starts -= 1;
+        // The other member's times must not make this member's findings look old.
+        self.stats.last_time = self.life.now.last_time().or(self.stats.last_time);
+        other.life.summary.number = 1;
+        other.stats.starts = 1;
+        other.opening = Some(Life::default());
+        other
+    }
+}

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use jiff::Timestamp;
+
+use super::life::Life;
+use super::matches::captured;
+use super::scanner::Line;
+use super::types::{Evidence, Hit};
+use crate::catalogue::Catalogue;
+use crate::format::{Head, Record};
+use crate::line::{prefix, shown};
+
+/// Peers kept per signature.
+pub(super) const PEERS: usize = 32;
+/// Times kept per signature.
+const RECENT: usize = 8;
+/// Bytes kept of a line.
+const SAMPLE_BYTES: usize = 8 * 1024;
+
+/// A copy of a line. An incident repeats a message millions of times, so evidence and captured values
+/// are extracted only from the few lines that are still kept at the end.
+#[derive(Clone, Debug)]
+struct Sample {
+    file: Option<String>,
+    number: u64,
+    time: Option<Timestamp>,
+    head: Head,
+    text: String,
+}
+
+impl Sample {
+    fn record(&self) -> Record<'_> {
+        Record::parse(&self.text, self.head)
+    }
+
+    fn evidence(&self) -> Evidence {
+        Evidence {
+            file: self.file.clone(),
+            line: self.number,
+            time: self.time,
+            text: self.record().summary(),
+        }
+    }
+}
+
+/// The lines of one signature in one run.
+#[derive(Clone, Debug)]
+pub(super) struct Tally {
+    count: u64,
+    first: Sample,
+    /// The last line for each of the signature's texts, which capture different values. Oldest first.
+    latest: Vec<(usize, Sample)>,
+    pub(super) peers: BTreeSet<String>,
+    /// Whether some lines name no peer.
+    pub(super) anonymous: bool,
+    pub(super) together: BTreeSet<usize>,
+    recent: VecDeque<Timestamp>,
+}
+
+impl Tally {
+    pub(super) fn new(line: &Line<'_>, time: Option<Timestamp>, file: Option<String>) -> Self {
+        Self {
+            count: 0,
+            first: Sample {
+                file,
+                number: line.number,
+                time,
+                head: line.meta.head,
+                text: prefix(line.text, SAMPLE_BYTES).to_owned(),
+            },
+            latest: Vec::new(),
+            peers: BTreeSet::new(),
+            anonymous: false,
+            together: BTreeSet::new(),
+            recent: VecDeque::new(),
+        }
+    }
+
+    /// Counts a line that matched the signature's text number `text`.
+    pub(super) fn add(
+        &mut self,
+        line: &Line<'_>,
+        time: Option<Timestamp>,
+        text: usize,
+        peer: Option<&str>,
+    ) {
+        self.count += 1;
+        if let Some(time) = time {
+            self.note_time(time);
+        }
+        if self.latest.last().is_none_or(|(last, _)| *last != text) {
+            self.keep(text, self.first.clone());
+        }
+        if let Some((_, sample)) = self.latest.last_mut() {
+            (sample.number, sample.time, sample.head) = (line.number, time, line.meta.head);
+            prefix(line.text, SAMPLE_BYTES).clone_into(&mut sample.text);
+        }
+        match peer {
+            Some(peer) => self.note_peer(peer),
+            None => self.anonymous = true,
+        }
+    }
+
+    fn keep(&mut self, text: usize, sample: Sample) {
+        self.latest.retain(|(known, _)| *known != text);
+        self.latest.push((text, sample));
+    }
+
+    fn note_time(&mut self, time: Timestamp) {
+        if self.recent.len() == RECENT {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(time);
+    }
+
+    fn note_peer(&mut self, peer: &str) {
+        if self.peers.len() < PEERS && !self.peers.contains(peer) {
+            self.peers.insert(shown(peer));
+        }
+    }
+
+    fn merge(&mut self, later: Self) {
+        self.count += later.count;
+        self.anonymous |= later.anonymous;
+        self.together.extend(later.together);
+        later
+            .latest
+            .into_iter()
+            .for_each(|(text, sample)| self.keep(text, sample));
+        later.peers.iter().for_each(|peer| self.note_peer(peer));
+        later
+            .recent
+            .into_iter()
+            .for_each(|time| self.note_time(time));
+    }
+
+    fn hit(self, catalogue: &Catalogue, signature: usize, over: bool) -> Option<Hit> {
+        let signatures = catalogue.signatures();
+        let signature = signatures.get(signature)?;
+        let values = self
+            .latest
+            .iter()
+            .flat_map(|(_, sample)| captured(&signature.texts, &sample.record()));
+        Some(Hit {
+            id: signature.id.clone(),
+            count: self.count,
+            first: self.first.evidence(),
+            last: self.latest.last()?.1.evidence(),
+            captured: values
+                .map(|(name, value)| (name.to_owned(), shown(&value)))
+                .collect(),
+            peers: self.peers.into_iter().collect(),
+            together_with: self
+                .together
+                .into_iter()
+                .filter_map(|number| Some(signatures.get(number)?.id.clone()))
+                .collect(),
+            over,
+            recent: self.recent.into(),
+        })
+    }
+}
+
+/// Tallies by the number of their signature.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tallies(pub(super) BTreeMap<usize, Tally>);
+
+impl Tallies {
+    pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
+        match self.0.get_mut(&signature) {
+            Some(known) => known.merge(tally),
+            None => {
+                self.0.insert(signature, tally);
+            }
+        }
+    }
+
+    pub(super) fn absorb(&mut self, later: Self) {
+        for (signature, tally) in later.0 {
+            self.merge(signature, tally);
+        }
+    }
+
+    pub(super) fn absorb_life(&mut self, life: Option<Life>) {
+        if let Some(life) = life {
+            self.absorb(life.over);
+            self.absorb(life.now);
+        }
+    }
+
+    pub(super) fn hits(self, catalogue: &Catalogue, over: bool) -> impl Iterator<Item = Hit> {
+        self.0
+            .into_iter()
+            .filter_map(move |(signature, tally)| tally.hit(catalogue, signature, over))
+    }
+
+    pub(super) fn numbers(&self) -> impl Iterator<Item = usize> {
+        self.0.keys().copied()
+    }
+
+    pub(super) fn last_time(&self) -> Option<Timestamp> {
+        self.0
+            .values()
+            .filter_map(|tally| tally.recent.back().copied())
+            .max()
+    }
+}

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What container runtimes and Kubernetes distributions put around a line.
+
+use super::{Origin, Peeled};
+use crate::format::json::{split_string, unescape};
+use crate::format::{rfc3339, time_of_day};
+use crate::line::Wrapper;
+
+/// Docker splits lines at this length.
+const DOCKER_PART_BYTES: usize = 16 * 1024;
+
+/// `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a split
+/// line ends with a line feed. Objects with further fields are handled as JSON exports.
+pub(super) fn docker_json(line: &str) -> Option<Peeled<'_>> {
+    let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
+    let (_, time) = rest
+        .trim_ascii_end()
+        .strip_suffix("\"}")?
+        .rsplit_once('"')?;
+    let time = rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
+    let complete = log.strip_suffix("\\n");
+    let mut peeled = Peeled::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
+    // Log shippers use the same layout without the line feed.
+    peeled.partial = complete.is_none() && log.len() >= DOCKER_PART_BYTES / 2;
+    peeled.meta.wrapper_time = Some(time);
+    Some(peeled)
+}
+
+/// `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
+pub(super) fn cri(line: &str) -> Option<Peeled<'_>> {
+    if line.as_bytes().get(10) != Some(&b'T') {
+        return None;
+    }
+    let (time, rest) = line.split_once(' ')?;
+    let rest = rest
+        .strip_prefix("stderr ")
+        .or_else(|| rest.strip_prefix("stdout "))?;
+    let (tags, text) = rest.split_once(' ').unwrap_or((rest, ""));
+    let mut peeled = Peeled::new(Wrapper::Cri, text);
+    peeled.partial = match tags.split(':').next()? {
+        "F" => false,
+        "P" => true,
+        _ => return None,
+    };
+    peeled.meta.wrapper_time = Some(rfc3339(time)?);
+    Some(peeled)
+}
+
+/// `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
+/// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
+pub(super) fn logrus(line: &str) -> Option<Peeled<'_>> {
+    if matches!(line.get(..5)?, "INFO[" | "WARN[" | "ERRO[" | "FATA[") {
+        return Some(own_message(Peeled::new(
+            Wrapper::Logrus,
+            line.split_once("] ")?.1,
+        )));
+    }
+    let (time, rest) = split_string(line.strip_prefix("time=\"")?)?;
+    let (_, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
+    let (message, rest) = match rest.strip_prefix('"') {
+        Some(quoted) => split_string(quoted).unwrap_or((quoted, "")),
+        None => rest.split_once(' ').unwrap_or((rest, "")),
+    };
+    let mut peeled = Peeled::new(Wrapper::K0s, unescape(message));
+    peeled.meta.wrapper_time = rfc3339(time);
+    peeled.meta.origin = match rest
+        .split(' ')
+        .find_map(|pair| pair.strip_prefix("component="))
+    {
+        Some("etcd" | "\"etcd\"") => Origin::Etcd,
+        Some(_) => Origin::Foreign,
+        None if peeled.text.starts_with('{') => Origin::Unknown,
+        None => return Some(own_message(peeled)),
+    };
+    Some(peeled)
+}
+
+/// Most messages of k3s and RKE2 concern other components, whose errors are not etcd's.
+fn own_message(mut peeled: Peeled<'_>) -> Peeled<'_> {
+    let topics = [
+        "etcd",
+        "ETCD",
+        "data store",
+        "removed from the cluster",
+        "alarm",
+    ];
+    // These lines list the flags of other components, including their etcd endpoints.
+    let relevant = !peeled.text.starts_with("Running ")
+        && topics.iter().any(|topic| peeled.text.contains(topic));
+    peeled.meta.wrapper = Some(Wrapper::Logrus);
+    peeled.meta.origin = if relevant {
+        Origin::Rancher
+    } else {
+        Origin::Foreign
+    };
+    peeled
+}
+
+/// `E1122 07:32:27.101112 …`: a Kubernetes component in the same stream.
+pub(super) fn klog(line: &str) -> Option<Peeled<'_>> {
+    let [
+        b'I' | b'W' | b'E' | b'F',
+        b'0' | b'1',
+        _,
+        _,
+        _,
+        b' ',
+        clock @ ..,
+    ] = line.as_bytes()
+    else {
+        return None;
+    };
+    time_of_day(clock)?;
+    let mut peeled = Peeled::new(Wrapper::Prefix, line);
+    peeled.meta.origin = Origin::Foreign;
+    Some(peeled)
+}

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+fn error(second: i64, level: &str, message: &str, error: &str) -> String {
+    zap(second, level, message, &format!(r#","error":"{error}""#))
+}
+
+#[test]
+fn the_root_cause_comes_first() {
+    for (expected, log) in [
+        (
+            "disk-full",
+            error(
+                0,
+                "warn",
+                "failed to defragment",
+                "write db.tmp.1: no space left on device",
+            ) + "panic: runtime error: nil map\n",
+        ),
+        (
+            "jwt-key",
+            error(
+                0,
+                "error",
+                "problem loading JWT options",
+                "open /keys/sign: permission denied",
+            ) + &error(0, "fatal", "discovery failed", "auth: invalid auth options"),
+        ),
+        (
+            "tls-file",
+            error(
+                0,
+                "fatal",
+                "discovery failed",
+                "open /pki/peer.key: permission denied",
+            ),
+        ),
+        (
+            "net-proxy",
+            error(
+                0,
+                "warn",
+                "prober detected unhealthy status",
+                "proxyconnect tcp: i/o timeout",
+            ),
+        ),
+        (
+            "restore-flags",
+            zap(0, "panic", "failed to update; member unknown", ""),
+        ),
+        (
+            "no-config",
+            start(0, "a", "3.7.1")
+                + &error(
+                    0,
+                    "fatal",
+                    "discovery failed",
+                    "initial cluster unset and no discovery endpoints found",
+                ),
+        ),
+    ] {
+        let found = diagnose(log);
+        assert_eq!((cause(&found), found.verdict), (expected, Verdict::Damaged));
+        assert_eq!(found.others, []);
+    }
+}
+
+#[test]
+fn an_oom_kill_is_recognized_whoever_reports_it() {
+    let killed = "systemd[1]: etcd.service: Main process exited, code=killed, status=9/KILL";
+    let with = |lines: &str| {
+        diagnose(shapes::wrapped(
+            "Mar 03 04:05:06 @ $L",
+            "n1",
+            &format!("etcd[7]: {}{lines}", ready(0)),
+        ))
+    };
+    assert_eq!(cause(&with(killed)), "unit-killed");
+    for line in [
+        "systemd[1]: etcd.service: Failed with result 'oom-kill'.",
+        "kernel: [9.100000] Out of memory: Kill process 7 (etcd) score 880 or sacrifice child",
+        "kernel: oom-kill:constraint=CONSTRAINT_NONE,task=etcd,pid=7,uid=0",
+        "etcd[7]: fatal error: runtime: out of memory",
+    ] {
+        assert_eq!(cause(&with(line)), "oom", "{line}");
+        assert_eq!(cause(&with(&format!("{killed}\n{line}"))), "oom", "{line}");
+    }
+}
+
+#[test]
+fn k3s_messages_get_advice_for_k3s() {
+    let k3s =
+        |message: &str| format!("time=\"2027-03-03T04:05:06Z\" level=info msg=\"{message}\"\n");
+    let full = diagnose(k3s(
+        "Errors present on etcd cluster: memberID:5 alarm:NOSPACE",
+    ))
+    .cause
+    .unwrap();
+    assert_eq!(full.id, "nospace");
+    assert!(full.remedy.contains("/etc/rancher/k3s/config.yaml"));
+    let moved = k3s(
+        "this server is not a member of the etcd cluster. Found [a=https://old:2380], expect: a=https://new:2380",
+    );
+    assert_eq!(
+        diagnose(&moved).cause.unwrap().cause,
+        "this server is a=https://new:2380, but the member list has a=https://old:2380"
+    );
+    assert_eq!(
+        diagnose(moved + &k3s("ETCD server is now running")).verdict,
+        Verdict::Sound
+    );
+}
+
+#[test]
+fn a_stop_signal_comes_with_a_next_step() {
+    let found = diagnose(
+        ready(0)
+            + &zap(
+                8,
+                "info",
+                "received signal; shutting down",
+                r#","signal":"terminated""#,
+            ),
+    );
+    assert!(found.notes[0].text.contains("8 s after it became ready"));
+    assert!(found.notes[0].command.starts_with("journalctl -u kubelet"));
+}
+
+#[test]
+fn errors_that_running_members_log_are_not_crashes() {
+    for line in [
+        error(
+            2,
+            "error",
+            "failed to update storage version",
+            "cannot detect storage schema version: missing confstate information",
+        ),
+        error(
+            2,
+            "error",
+            "Validation on configuration change failed",
+            "membership: too many learner members in cluster",
+        ),
+    ] {
+        let found = diagnose(start(0, "a", "3.6.4") + &ready(1) + &line);
+        assert_eq!(
+            (found.verdict, found.state),
+            (Verdict::Sound, MemberState::Serving)
+        );
+    }
+}
+
+#[test]
+fn alarms_end_on_releases_that_do_not_log_disarming() {
+    for (id, raised, fixed) in [
+        (
+            "nospace",
+            "message exceeded backend quota; raising alarm",
+            "finished defragmenting directory",
+        ),
+        (
+            "hash-divergence",
+            "found hash mismatch",
+            "successfully checked hash on whole cluster",
+        ),
+        (
+            "hash-divergence",
+            "found hash mismatch",
+            "compact tree index",
+        ),
+    ] {
+        let log = |version| {
+            [
+                start(0, "a", version),
+                ready(1),
+                zap(1, "info", fixed, ""),
+                zap(2, "warn", raised, ""),
+                zap(3, "info", fixed, ""),
+            ]
+            .concat()
+        };
+        assert_eq!(cause(&diagnose(log("3.5.30"))), id);
+        let found = diagnose(log("3.6.14"));
+        assert_eq!(found.verdict, Verdict::Sound);
+        assert!(found.notes[0].text.contains("disarmed"));
+        let still_full = error(4, "warn", "failed to apply request", "etcdserver: no space");
+        assert_eq!(cause(&diagnose(log("3.7.1") + &still_full)), "nospace");
+    }
+}
+
+#[test]
+fn evidence_is_the_message_and_its_relevant_fields() {
+    let log = zap(
+        0,
+        "warn",
+        "prober detected unhealthy status",
+        r#","rtt":"0s","remote-peer-id":"ab12","error":"EOF""#,
+    );
+    assert_eq!(
+        diagnose(log).cause.unwrap().first.text,
+        "prober detected unhealthy status: EOF (remote-peer-id=ab12)"
+    );
+}

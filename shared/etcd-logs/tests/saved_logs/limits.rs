@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+#[test]
+fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
+    let endless = catalogue()
+        .unwrap()
+        .scan_reader(std::io::repeat(b'x'), None);
+    assert!(endless.unwrap_err().to_string().contains("limit of 8 MiB"));
+
+    let nested =
+        |levels: usize| format!("{}{{\"log\":{:?}}}", "{\"a\":".repeat(levels - 1), crash(0));
+    assert_eq!(cause(&diagnose(nested(64))), "wal-snap");
+    assert!(
+        read(nested(65))
+            .unwrap_err()
+            .to_string()
+            .contains("limit of 64 levels")
+    );
+
+    let members =
+        |count| String::from_iter((0..count).map(|n| format!("[pod/m{n}/etcd] {}", ready(0))));
+    assert_eq!(read(members(64)).unwrap().len(), 64);
+    assert!(
+        read(members(65))
+            .unwrap_err()
+            .to_string()
+            .contains("limit of 64 members")
+    );
+}
+
+#[test]
+fn gzip_that_expands_too_much_or_is_incomplete_is_refused() {
+    let megabyte = shapes::gzip(format!("\x1b[{}m\n", "0".repeat(1 << 20)).as_bytes());
+    assert!(matches!(
+        read(megabyte.repeat(100)),
+        Err(LogError::UnpacksTooLarge)
+    ));
+    let whole = shapes::gzip((ready(0) + &crash(1)).as_bytes());
+    assert!(matches!(
+        read(&whole[..whole.len() - 30]),
+        Err(LogError::Read(_))
+    ));
+}
+
+#[test]
+fn a_line_longer_than_a_block_is_read() {
+    let fields = format!(
+        r#","request":"{}","error":"wal: crc mismatch""#,
+        "x".repeat(500_000)
+    );
+    assert_eq!(
+        cause(&diagnose(ready(0) + &zap(1, "fatal", "failed", &fields))),
+        "wal-crc"
+    );
+}
+
+#[test]
+fn control_characters_do_not_reach_the_output() {
+    let line = |n| {
+        zap(
+            0,
+            "warn",
+            "request cluster ID mismatch",
+            &format!(
+                r#","remote-peer-id":"{n}\u001b[2J","remote-peer-cluster-id":"\u009b","local-member-cluster-id":"\u202e""#
+            ),
+        )
+    };
+    let log = format!(
+        "[pod/a\x07/etcd] {}[pod/a\x07/etcd] {}[pod/b/etcd] {}",
+        line(1),
+        line(2),
+        ready(0)
+    );
+    let members = read_files(&[("\x1b]0;name", log)]).unwrap();
+    assert_eq!(members[0].diagnosis.cause.as_ref().unwrap().peers.len(), 2);
+    assert_printable(&members);
+}
+
+pub fn assert_printable(members: &[MemberLog]) {
+    let report = etcd_logs::LogsReport::new(members).unwrap();
+    let output = report.text() + &serde_json::to_string(&report).unwrap();
+    assert!(
+        !output.contains(|c| c != '\n' && base::human::controls_terminal(c)),
+        "{output:?}"
+    );
+}
