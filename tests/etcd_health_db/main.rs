@@ -95,7 +95,7 @@ fn a_page_lost_is_told_with_place_meaning_and_etcd_s_words() {
         "bucket \"key\"".to_owned(),
         "page 0: invalid type: unknown<00>".to_owned(),
         format!("Page expected to be: {page}, but self identifies as 0"),
-        "cannot be restored from".to_owned(),
+        "cannot be restored".to_owned(),
         // Called by its own name, it names the others so, too.
         "kubectl-etcd_replace".to_owned(),
     ] {
@@ -167,8 +167,8 @@ fn the_hash_after_a_compaction_of_the_members_can_be_had() {
 fn a_sound_database_says_how_to_restore_from_it() {
     let done = run(&fixture("etcd-3.5.1-db"), &[]);
     let text = String::from_utf8(done.stdout).unwrap();
-    assert!(text.contains("this file can be restored from"), "{text}");
-    let command = "`etcdutl snapshot restore FILE --skip-hash-check --data-dir NEW`";
+    assert!(text.contains("this file can be restored"), "{text}");
+    let command = "\n      etcdutl snapshot restore FILE --skip-hash-check --data-dir NEW\n";
     assert!(text.contains(command), "{text}");
 }
 
@@ -178,8 +178,8 @@ fn what_is_not_of_etcd_is_refused_in_one_sentence() {
     let text = dir.path().join("notes.txt");
     fs::write(&text, "hello ".repeat(2000)).unwrap();
     for (path, code, says) in [
-        (text.as_path(), 1, "is not a file of etcd"),
-        (dir.path(), 1, "holds no etcd data"),
+        (text.as_path(), 1, "is not an etcd file"),
+        (dir.path(), 1, "contains no etcd data"),
         (Path::new("/no/such/file"), 1, "no such file or directory"),
     ] {
         let done = run(path, &[]);

@@ -12,8 +12,8 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
     let database = report.database.as_ref();
     if !report.changed.is_empty() || database.is_some_and(|database| database.changed_while_read) {
         return vec![
-            "an etcd is running on these files, or they are still being copied: look at a snapshot \
-             instead, made with `etcdctl snapshot save FILE`, or again when nothing writes to them"
+            "etcd is running on these files, or they are still being copied; try again when nothing \
+             writes to them, or check a snapshot instead: `etcdctl snapshot save FILE`"
                 .to_owned(),
         ];
     }
@@ -29,7 +29,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
         .any(|fault| fault.kind == FileFaultKind::WalMissing)
     {
         steps.push(
-            "if etcd was given --wal-dir, name that folder: `kubectl etcd-health db PATH --wal-dir \
+            "if etcd uses --wal-dir, pass that directory: `kubectl etcd-health db PATH --wal-dir \
              DIR`"
                 .to_owned(),
         );
@@ -77,8 +77,8 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
     let mut step = |text: &str| steps.push(text.to_owned());
     if report.files == FilesKind::Snapshot {
         step(
-            "do not restore from this snapshot: take another one from a healthy member with \
-             `etcdctl snapshot save FILE`, or use an older one",
+            "do not restore from this snapshot; use an older one, or take a new one from a healthy \
+             member: `etcdctl snapshot save FILE`",
         );
         return;
     }
@@ -86,26 +86,25 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
     let is_named_db = Path::new(&report.path).file_name() == Some("db".as_ref());
     if report.files == FilesKind::Database && !is_named_db {
         step(
-            "if this was saved as a snapshot, its end with the sha256 is missing: do not restore from \
-             it, take another one from a healthy member with `etcdctl snapshot save FILE`, or use an \
-             older one",
+            "if this was saved as a snapshot, it is incomplete, so do not restore from it; use an older \
+             one, or take a new one from a healthy member: `etcdctl snapshot save FILE`",
         );
     }
     step(
-        "if the other members hold a quorum, replace this member: `kubectl etcd-health` shows \
-         whether they do, `kubectl etcd-replace` does it and keeps these files aside",
+        "if the other members have quorum, replace this member, which keeps a copy of these files: \
+             `kubectl etcd-replace node NAME`",
     );
     step(&format!(
-        "if they do not, or this was the only member, restore the newest sound snapshot with {}",
+        "if they do not, or this was the only member, restore the latest good snapshot {}",
         restore(database, "FILE")
     ));
     let mut kinds = database.faults.iter().map(|fault| &fault.kind);
     if kinds.any(|kind| matches!(kind, FaultKind::Unreadable { .. })) {
-        step("the disk returns errors: look at `dmesg` and `smartctl -a`, and do not use it again");
+        step("the disk reports I/O errors; check `dmesg` and `smartctl -a`, and replace it");
     } else {
         step(
-            "look for the cause before reusing the machine: power loss, a full or failing disk, \
-             memory (`dmesg`, `smartctl -a`)",
+            "before you reuse the node, check `dmesg` and `smartctl -a` for a power loss, a full or \
+             failing disk, or memory errors",
         );
     }
     if database
@@ -114,35 +113,32 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
         .is_some_and(|older| older.is_sound)
     {
         step(
-            "as a last resort on a copy, `bbolt surgery revert-meta-page` goes back to the state \
-             before the last commit, which is sound; that member must then never meet the cluster \
-             again",
+            "as a last resort, run `bbolt surgery revert-meta-page` on a copy to recover the intact \
+             state before the last commit; never let that copy rejoin the cluster",
         );
     }
 }
 
 fn of_log(log: &Log<'_>, report: &FilesReport) -> Option<String> {
-    let replace = "replace this member with `kubectl etcd-replace` while the others hold a quorum";
+    let replace = "replace it while the others have quorum: `kubectl etcd-replace node NAME`";
     match log {
         Log::Damaged => Some(format!(
-            "do not start this member on these files, acknowledged entries may be missing: {replace}"
+            "do not start this member, because acknowledged entries may be missing; {replace}"
         )),
         Log::WithoutSnapshot => Some(format!(
-            "{replace}; etcd itself puts the broken raft snapshot aside and starts from an older one, \
-             if its log still reaches back to that"
+            "this member starts only if its WAL reaches back to an older raft snapshot; {replace}"
         )),
         Log::DamagedBefore(segment) => Some(format!(
-            "no entry that this member needs is damaged, but etcd does not start: {replace}; if they \
-             do not, move the segments before \"{segment}\" out of the log's folder, all of them, and \
-             keep them: it starts from the rest"
+            "only old segments are damaged, but they prevent this member from starting; if quorum is \
+             lost, move all segments before \"{segment}\" out of the WAL directory and keep them; \
+             otherwise {replace}"
         )),
         // A log that was cut at the end of a record looks like one that ended there.
         Log::Sound => {
             let last = report.wal.as_ref()?.last_entry?;
             Some(format!(
-                "the log ends at entry {}; whether this member had acknowledged more only the others \
-                 know: before starting it, compare with their raft index, which `kubectl etcd-health \
-                 -o wide` shows",
+                "the WAL ends at entry {}; before you start this member, compare that with the raft \
+                 index of the others: `kubectl etcd-health -o wide`",
                 last.index
             ))
         }
@@ -156,7 +152,10 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
         return Vec::new();
     };
     let step = match report.files {
-        FilesKind::Snapshot => format!("restore from it with {}", restore(database, "FILE")),
+        FilesKind::Snapshot => format!(
+            "to use this snapshot, restore it {}",
+            restore(database, "FILE")
+        ),
         FilesKind::Database => without_sum(database, "FILE"),
         _ if !is_log_sound => without_sum(database, "member/snap/db"),
         _ => return Vec::new(),
@@ -166,7 +165,7 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let mut alarms = identity.into_iter().flat_map(|identity| &identity.alarms);
     if alarms.any(|alarm| alarm.alarm == AlarmKind::Corrupt) {
         steps.push(
-            "the alarm CORRUPT is on in it: the members' data differ, and this may be the wrong one's; \
+            "the CORRUPT alarm is active in this file, so its data may differ from the other members'; \
              compare its hashkv and revision with those of the other members' files before you restore"
                 .to_owned(),
         );
@@ -175,7 +174,7 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let mut prefixes = content.iter().flat_map(|held| &held.largest_by_bytes);
     if prefixes.any(|prefix| prefix.resource.is_some()) {
         steps.push(
-            "Kubernetes remembers revisions that a restore takes back: restore with \
+            "a restore lowers the revision, which breaks Kubernetes watches; pass \
              `--bump-revision 1000000000 --mark-compacted` as well (etcd 3.4.27, 3.5.10, 3.6 and \
              later), and restart API servers and controllers"
                 .to_owned(),
@@ -186,7 +185,7 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
 
 fn without_sum(database: &DbReport, file: &str) -> String {
     format!(
-        "if no other member is left, restore from the database, which has no sha256 to compare: {}",
+        "if no other member is left, restore this database {}",
         restore(database, &format!("{file} --skip-hash-check"))
     )
 }
@@ -207,7 +206,7 @@ fn restore(database: &DbReport, file: &str) -> String {
         None => ("etcdutl", " (`etcdctl` up to 3.4)"),
     };
     format!(
-        "`{tool} snapshot restore {file} --data-dir NEW`{or} and the --name, --initial-cluster and \
-         --initial-advertise-peer-urls that the member is started with"
+        "with {tool}{or}, adding the member's --name, --initial-cluster and \
+         --initial-advertise-peer-urls: `{tool} snapshot restore {file} --data-dir NEW`"
     )
 }

@@ -21,9 +21,9 @@ fn words(part: Part) -> &'static str {
         Part::PagesAgain => "reading the pages again, in etcd's order",
         Part::Keys => "counting the keys",
         Part::Hash => "computing the hash",
-        Part::Lost => "looking for what is lost",
-        Part::Readable => "comparing with what can be read",
+        Part::Lost => "searching for lost keys",
+        Part::Readable => "comparing with the readable keys",
         Part::OlderState => "reading the state before the last commit",
-        Part::Log => "reading the log",
+        Part::Log => "reading the WAL",
     }
 }

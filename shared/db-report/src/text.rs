@@ -25,7 +25,7 @@ pub fn render(report: &FilesReport) -> String {
     if !report.changed.is_empty() {
         let names = report.changed.join(", ");
         let text =
-            format!("changed while they were read, so nothing below can be relied on: {names}");
+            format!("these files changed during the check, so the results are unreliable: {names}");
         line(&mut out, 1, &text);
     }
     if let Some(database) = &report.database {
@@ -38,7 +38,7 @@ pub fn render(report: &FilesReport) -> String {
         render_raft_snapshots(&mut out, &report.raft_snapshots);
     }
     if !report.faults.is_empty() {
-        heading(&mut out, "between the files");
+        heading(&mut out, "consistency between files");
         report
             .faults
             .iter()
@@ -46,12 +46,27 @@ pub fn render(report: &FilesReport) -> String {
     }
     let steps = next_steps(report);
     if !steps.is_empty() {
-        heading(&mut out, "next");
+        heading(&mut out, "next steps");
         for step in &steps {
-            line(&mut out, 1, &format!("- {step}"));
+            let (text, command) = split_command(step);
+            line(&mut out, 1, &format!("- {text}"));
+            if let Some(command) = command {
+                line(&mut out, 3, command);
+            }
         }
     }
     out
+}
+
+/// Splits off the command that ends a step, so that it can be printed on its own line.
+fn split_command(step: &str) -> (&str, Option<&str>) {
+    match step
+        .strip_suffix('`')
+        .and_then(|step| step.rsplit_once(" `"))
+    {
+        Some((text, command)) if text.ends_with(':') => (text, Some(command)),
+        _ => (step, None),
+    }
 }
 
 fn render_database(out: &mut String, database: &DbReport) {
@@ -60,19 +75,19 @@ fn render_database(out: &mut String, database: &DbReport) {
         line(
             out,
             1,
-            "it changed while it was read, so nothing below can be relied on",
+            "the file changed during the check, so the results are unreliable",
         );
     }
     if let Some(trailer) = &database.trailer {
-        let fits = if trailer.matches() {
-            "fits"
+        let result = if trailer.matches() {
+            "matches"
         } else {
-            "does NOT fit"
+            "does NOT match"
         };
         line(
             out,
             1,
-            &format!("the sha256 at its end {fits} ({})", trailer.stored_sha256),
+            &format!("the sha256 checksum {result} ({})", trailer.stored_sha256),
         );
     }
     for meta in &database.meta_pages {
@@ -82,9 +97,9 @@ fn render_database(out: &mut String, database: &DbReport) {
         render_state(out, state);
     }
     let restore = match database.verdict {
-        Verdict::Unknown => "whether this file can be restored from cannot be told",
-        _ if database.can_be_restored_from => "this file can be restored from",
-        _ => "this file cannot be restored from",
+        Verdict::Unknown => "it is unknown whether this file can be restored",
+        _ if database.can_be_restored_from => "this file can be restored",
+        _ => "this file cannot be restored",
     };
     line(out, 1, restore);
     if !database.faults.is_empty() {
@@ -94,7 +109,7 @@ fn render_database(out: &mut String, database: &DbReport) {
             .iter()
             .map(|(name, count)| format!("{count} {name}"))
             .collect();
-        line(out, 1, &format!("in all: {}", counts.join(", ")));
+        line(out, 1, &format!("total: {}", counts.join(", ")));
         for fault in database.faults.iter().take(SHOWN_FAULTS) {
             render_fault(out, fault);
         }
@@ -153,7 +168,7 @@ fn render_state(out: &mut String, state: &HeldState) {
             out,
             1,
             &format!(
-                "hashkv: not comparable, revision {compact_revision} is past the file's newest, \
+                "hashkv: not comparable, revision {compact_revision} is after the file's latest, \
                  {current_revision}"
             ),
         ),
@@ -262,7 +277,7 @@ fn render_content(out: &mut String, content: &KeyContent) {
         line(
             out,
             1,
-            &format!("most bytes: {}", list(&content.largest_by_bytes)),
+            &format!("largest prefixes: {}", list(&content.largest_by_bytes)),
         );
         line(
             out,
@@ -288,7 +303,11 @@ fn render_fault(out: &mut String, fault: &Fault) {
         is_uncertain,
     } in &fault.etcd_says
     {
-        let says = if *is_uncertain { "may say" } else { "says" };
+        let says = if *is_uncertain {
+            "may report"
+        } else {
+            "reports"
+        };
         line(out, 2, &format!("{} {says}: {text}", age.etcd_versions()));
     }
 }
@@ -305,7 +324,7 @@ fn show_place(fault: &Fault) -> Option<String> {
             .iter()
             .map(|step| format!("{}[{}]", step.page, step.element))
             .collect();
-        parts.push(format!("by way of pages {}", steps.join(" > ")));
+        parts.push(format!("via pages {}", steps.join(" > ")));
     }
     match (&place.from_key, &place.to_key) {
         (Some(from), Some(to)) => parts.push(format!("keys from {from} to before {to}")),
@@ -317,7 +336,7 @@ fn show_place(fault: &Fault) -> Option<String> {
 }
 
 fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
-    heading(out, "what the damage means");
+    heading(out, "data loss");
     if let Some(content) = database
         .state
         .as_ref()
@@ -337,8 +356,8 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
             out,
             1,
             &format!(
-                "{} parts of the data cannot be reached; {} revisions of {} keys that belong \
-                 there were found in broken or unlinked pages",
+                "{} key ranges are unreachable; {} revisions of {} keys in those ranges \
+                     were found in damaged or unlinked pages",
                 lost.lost_ranges, lost.found_revisions, lost.found_keys
             ),
         );
@@ -396,10 +415,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         line(
             out,
             1,
-            &format!(
-                "lost parts in the buckets: {}",
-                lost.other_buckets.join(", ")
-            ),
+            &format!("other damaged buckets: {}", lost.other_buckets.join(", ")),
         );
     }
     match &database.older_state {
@@ -422,11 +438,7 @@ fn render_wal(out: &mut String, wal: &WalReport) {
     spans(out, 0, &[title, verdict(wal.verdict)]);
     if let Some(identity) = wal.identity {
         let (member, cluster) = (identity.member_id, identity.cluster_id);
-        line(
-            out,
-            1,
-            &format!("of member {member:x} in cluster {cluster:x}"),
-        );
+        line(out, 1, &format!("member {member:x} in cluster {cluster:x}"));
     }
     let used: u64 = wal.segments.iter().map(|segment| segment.used_bytes).sum();
     line(
@@ -484,7 +496,7 @@ fn render_file_fault(out: &mut String, fault: &FileFault) {
         line(
             out,
             2,
-            &format!("etcd says: {}", fault.etcd_says.join(" / ")),
+            &format!("etcd reports: {}", fault.etcd_says.join(" / ")),
         );
     }
 }

@@ -27,13 +27,13 @@ pub enum DbError {
         source: io::Error,
     },
     /// A directory without etcd's files in it.
-    #[error("\"{}\" holds no etcd data: neither member/snap/db nor a WAL is in it", path.display())]
+    #[error("\"{}\" contains no etcd data: it has neither member/snap/db nor a WAL", path.display())]
     NotADataDir {
         /// The directory.
         path: PathBuf,
     },
     /// A file that is neither a database, a WAL segment nor a raft snapshot.
-    #[error("\"{}\" is not a file of etcd: {why}", path.display())]
+    #[error("\"{}\" is not an etcd file: {why}", path.display())]
     NotEtcd {
         /// The file.
         path: PathBuf,
@@ -62,13 +62,13 @@ impl Explain for DbError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::NotFound { .. } | Self::NotADataDir { .. } => Some(
-                "name a `db` file, a snapshot or a data dir, as in \
-                 `kubectl etcd-health db /var/lib/etcd`"
+                "pass a database file, a snapshot or a data directory, for example:\n  \
+                 kubectl etcd-health db /var/lib/etcd"
                     .to_owned(),
             ),
-            Self::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
-                Some("etcd's files belong to root: run it with `sudo`".to_owned())
-            }
+            Self::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => Some(
+                "only the owner can read etcd's files; run this command with `sudo`".to_owned(),
+            ),
             Self::Io { .. } | Self::NotEtcd { .. } => None,
         }
     }

@@ -183,33 +183,32 @@ impl FileFaultKind {
 
     fn words(&self) -> String {
         match self {
-            Self::RecordCrc { .. } => "the checksum of a record does not fit its bytes".to_owned(),
+            Self::RecordCrc { .. } => "the checksum of a record does not match its data".to_owned(),
             Self::ChainCrc { .. } => {
                 "the segment does not continue the one before it (checksum chain)".to_owned()
             }
             Self::RecordBroken { why } => format!("a record cannot be read: {why}"),
             Self::RecordTooLong { bytes, left } => {
-                format!("a record claims {bytes} bytes, {left} are left of the file")
+                format!("a record claims {bytes} bytes, but only {left} remain in the file")
             }
-            Self::TornTail => "the last record was not written completely: normal after a crash, \
-                               etcd cuts it off; if this member had already acknowledged it, the \
-                               leader will tell (compare its match index)"
+            Self::TornTail => "the last record is incomplete, which is normal after a crash; etcd \
+                 discards it, which is safe unless this member had acknowledged it"
                 .to_owned(),
             Self::BrokenLength { follows_at } => format!(
-                "the length of a record is wrong: whole records follow within the bytes it claims, \
-                 from offset {follows_at} on; etcd takes it for a torn write and cuts all of them off"
+                "the length of a record is wrong: it covers complete records that start at offset \
+                 {follows_at}; etcd treats this as an incomplete write and discards them"
             ),
             Self::RecordsBehindEnd { follows_at } => format!(
-                "the log breaks off here, and whole records follow from offset {follows_at} on: a \
-                 write that was never completed, or entries this member had acknowledged; etcd \
-                 erases them when it starts"
+                "the WAL ends here, but complete records follow at offset {follows_at}; etcd \
+                 discards them at startup, although this member may have acknowledged them"
             ),
-            Self::NoReservedSpace => "the last segment ends with its last record, without the \
-                                      space etcd reserves: it was cut or repaired, and entries \
-                                      this member had acknowledged may be gone with its end"
-                .to_owned(),
+            Self::NoReservedSpace => {
+                "the last segment has no preallocated space: it was truncated \
+                 or repaired, and acknowledged entries may be missing"
+                    .to_owned()
+            }
             Self::BytesBehindEnd => {
-                "bytes behind the end of the log: a write that was never completed".to_owned()
+                "an incomplete write left data after the end of the WAL".to_owned()
             }
             Self::SequenceGap { expected, found } => {
                 format!("segment {expected:016x} is missing: {found:016x} follows")
@@ -218,8 +217,8 @@ impl FileFaultKind {
                 snapshot_index,
                 first_index,
             } => format!(
-                "the log begins at entry {first_index}, after entry {snapshot_index} which the \
-                 member has to start from"
+                "the WAL begins at entry {first_index}, but the member must start from entry \
+                 {snapshot_index}"
             ),
             Self::MetadataConflict => {
                 "two segments belong to different members or clusters".to_owned()
@@ -228,50 +227,51 @@ impl FileFaultKind {
                 format!("entry {found} follows entry {after}: those between are missing")
             }
             Self::CommitPastEnd { commit, last_index } => format!(
-                "entry {commit} is committed but the log ends at {last_index}: acknowledged \
-                 entries are gone"
+                "entry {commit} is committed but the WAL ends at {last_index}: acknowledged \
+                 entries are missing"
             ),
             Self::DatabaseAheadOfWal {
                 consistent_index,
                 last_index,
             } => format!(
-                "the database holds entry {consistent_index} but the log ends at {last_index}: \
-                 acknowledged entries are gone from the log"
+                "the database holds entry {consistent_index} but the WAL ends at {last_index}: \
+                 acknowledged entries are missing from the WAL"
             ),
-            Self::WalMissing => "there is no WAL segment: an etcd started on these files would \
-                                 begin a new log beside the old data"
-                .to_owned(),
+            Self::WalMissing => {
+                "there is no WAL segment: etcd would create a new WAL next to the old data"
+                    .to_owned()
+            }
             Self::SnapshotCrc { .. } => {
-                "the checksum of the raft snapshot does not fit its bytes".to_owned()
+                "the checksum of the raft snapshot does not match its data".to_owned()
             }
             Self::SnapshotBroken { why } => format!("the raft snapshot cannot be read: {why}"),
             Self::SnapshotName { index, term } => {
-                format!("the raft snapshot is of index {index} and term {term}, not as named")
+                format!("the raft snapshot has index {index} and term {term}, unlike its name")
             }
             Self::SnapshotNotInWal {
                 index,
                 is_passed_over,
             } => {
                 let rest = if *is_passed_over {
-                    ": normal after a crash between the two, etcd (3.4.8 and later) passes over it"
+                    "; this is normal after a crash, and etcd 3.4.8 and later skip it"
                 } else {
-                    ", nor an older one to start from"
+                    ", or of an older one to start from"
                 };
-                format!("the log does not know the raft snapshot of index {index}{rest}")
+                format!("the WAL has no record of the raft snapshot at index {index}{rest}")
             }
             Self::SnapshotDatabaseMissing {
                 index,
                 consistent_index,
             } => format!(
                 "the database (entry {consistent_index}) is older than the raft snapshot (entry \
-                 {index}), and \"{index:016x}.snap.db\" is not there"
+                 {index}), and \"{index:016x}.snap.db\" is missing"
             ),
             Self::SnapshotDatabaseDamaged { index, why } => format!(
                 "the database that came with the raft snapshot of entry {index}, which etcd would \
                  start from, is damaged: {why}"
             ),
             Self::DatabaseMissing => "there is a WAL but no database \"db\"".to_owned(),
-            Self::LeftOver => "a file etcd put aside or left behind".to_owned(),
+            Self::LeftOver => "etcd left this temporary or damaged file behind".to_owned(),
             Self::Unreadable { error } => format!("it cannot be read: {error}"),
         }
     }

@@ -26,6 +26,7 @@ mod salvage;
 mod snapshot;
 mod source;
 mod state;
+mod v2;
 mod wal;
 mod window;
 
@@ -46,6 +47,7 @@ pub use report::{
 };
 pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};
+pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
     EntryPosition, HardState, SegmentReport, WalIdentity, WalIdentityError, WalReport, check_wal,
     segment_name, wal_identity, wal_identity_of,

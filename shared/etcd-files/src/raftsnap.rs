@@ -120,7 +120,7 @@ fn read(source: &dyn Source) -> io::Result<Read> {
         return Ok(Read::Broken("it is empty"));
     }
     let Some(outer) = fields(&mut window, 0, source.len())? else {
-        return Ok(Read::Broken("it is no protobuf message"));
+        return Ok(Read::Broken("it is not a protobuf message"));
     };
     let mut stored = None;
     let mut data = None;
@@ -146,7 +146,7 @@ fn read(source: &dyn Source) -> io::Result<Read> {
         return Ok(Read::Crc { stored, computed });
     }
     let Some(inner) = fields(&mut window, at, at + bytes)? else {
-        return Ok(Read::Broken("its content is no protobuf message"));
+        return Ok(Read::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
         if let (2, Field::Bytes { at, bytes }) = (number, field)
@@ -158,6 +158,24 @@ fn read(source: &dyn Source) -> io::Result<Read> {
         }
     }
     Ok(Read::Broken("its metadata is missing"))
+}
+
+/// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.
+pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
+    let mut window = Window::new(source);
+    let (mut from, mut length) = (0, source.len());
+    for wanted in [2, 1] {
+        (from, length) = fields(&mut window, from, from + length)
+            .ok()??
+            .into_iter()
+            .find_map(|field| match field {
+                (number, Field::Bytes { at, bytes }) if number == wanted => Some((at, bytes)),
+                _ => None,
+            })?;
+    }
+    let mut store = vec![0; usize::try_from(length).ok().filter(|_| length <= limit)?];
+    source.read_exact_at(from, &mut store).ok()?;
+    Some(store)
 }
 
 /// The fields of the message in `from..to`; `None` when it is none. At most some dozens.

@@ -12,12 +12,15 @@ use db_report::{
 
 const EXAMPLES: &str = "\
 Examples:
-  # Everything of a stopped member
+  # Check a stopped member's data directory
   kubectl etcd-health db /var/lib/etcd
-  # Can this snapshot be restored from?
+  # Check that a snapshot can be restored
   kubectl etcd-health db snapshot.db
-  # The same data as the members? They answer to `etcdctl endpoint hashkv --cluster --rev 184467`
-  kubectl etcd-health db snapshot.db --rev 184467 --compacted 180000";
+  # Compute a hash to compare with `etcdctl endpoint hashkv --cluster --rev 184467`
+  kubectl etcd-health db snapshot.db --rev 184467 --compacted 180000
+
+Exit codes:
+  0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged";
 
 /// Arguments of `db`.
 #[derive(Clone, Debug, clap::Args)]
@@ -26,14 +29,13 @@ pub struct DbArgs {
     /// A db file, a snapshot, a WAL, a raft snapshot, or a data directory
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub path: PathBuf,
-    /// Where the WAL is, if etcd was given --wal-dir
+    /// The WAL directory, if etcd runs with --wal-dir
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
     /// Compute the HashKV up to this revision, to compare with a member at that revision
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
     pub rev: Option<i64>,
-    /// Compute it as after a compaction at this revision: the compact revision that the member
-    /// names beside its hash
+    /// Compute the HashKV as if compacted at this revision; use the member's compact_revision
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
     pub compacted: Option<i64>,
     /// Output format
@@ -44,10 +46,10 @@ pub struct DbArgs {
 /// `-o` of `db`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum DbFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// As JSON
+    /// JSON
     Json,
 }
 

@@ -21,7 +21,7 @@ fn a_sound_log_is_said_to_end_where_only_the_others_know_more() {
     let mut member = Member::new(18);
     member.segment(0, (1, 20), None);
     let steps = steps(member.path());
-    assert!(steps.contains("the log ends at entry 20"), "{steps}");
+    assert!(steps.contains("the WAL ends at entry 20"), "{steps}");
     assert!(steps.contains("`kubectl etcd-health -o wide`"), "{steps}");
 }
 
@@ -40,7 +40,7 @@ fn segments_that_nobody_needs_can_be_moved_aside() {
     bytes[starts[5] + 30] ^= 1;
     fs::write(&old, bytes).unwrap();
     let steps = steps(member.path());
-    let first = "before \"0000000000000001-000000000000000b.wal\" out of the log's folder";
+    let first = "before \"0000000000000001-000000000000000b.wal\" out of the WAL directory";
     assert!(steps.contains(first), "{steps}");
     assert!(
         !steps.contains("acknowledged entries may be missing"),
@@ -67,7 +67,7 @@ fn of_files_that_change_nothing_else_is_said() {
     });
     let steps = next_steps(&report.unwrap());
     assert_eq!(steps.len(), 1, "{steps:?}");
-    assert!(steps[0].contains("an etcd is running"), "{steps:?}");
+    assert!(steps[0].contains("etcd is running"), "{steps:?}");
 }
 
 /// A database of Kubernetes at this version of etcd.

@@ -8,10 +8,10 @@ use crate::layout::{PageHeader, PageKind, type_text};
 /// Which bbolt an etcd was built with: they check different things while opening.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum BboltAge {
-    /// etcd 3.4.0 to 3.4.24 and 3.5.0 to 3.5.7.
+    /// etcd 3.4.0 to 3.4.23 and 3.5.0 to 3.5.7.
     #[serde(rename = "bbolt 1.3.3 to 1.3.6")]
     Before137,
-    /// etcd 3.4.25 and 3.5.8 on, 3.6, 3.7.
+    /// etcd 3.4.24 and 3.5.8 on, 3.6, 3.7.
     #[serde(rename = "bbolt 1.3.7 and later")]
     From137,
 }
@@ -20,8 +20,8 @@ impl BboltAge {
     /// The etcd releases with such a bbolt (their go.mod).
     pub fn etcd_versions(self) -> &'static str {
         match self {
-            Self::Before137 => "etcd 3.4.0-3.4.24, 3.5.0-3.5.7",
-            Self::From137 => "etcd 3.4.25+, 3.5.8+, 3.6, 3.7",
+            Self::Before137 => "etcd 3.4.0-3.4.23, 3.5.0-3.5.7",
+            Self::From137 => "etcd 3.4.24+, 3.5.8+, 3.6, 3.7",
         }
     }
 }

@@ -230,9 +230,7 @@ impl FaultKind {
     /// One sentence without the place.
     pub fn words(&self) -> String {
         match self {
-            Self::EmptyFile => {
-                "the file is empty: an etcd started on it would begin without any data".to_owned()
-            }
+            Self::EmptyFile => "the file is empty: etcd would start without any data".to_owned(),
             Self::MetaInvalid {
                 meta,
                 why,
@@ -241,7 +239,7 @@ impl FaultKind {
                 let rest = if *other_is_valid {
                     "the other one is used"
                 } else {
-                    "neither is"
+                    "the other one is also invalid"
                 };
                 format!("meta page {meta} is not valid ({why}); {rest}")
             }
@@ -249,11 +247,11 @@ impl FaultKind {
                 file_bytes,
                 expected_bytes,
             } => {
-                format!("the file is cut short: {file_bytes} bytes of the {expected_bytes} in use")
+                format!("the file is truncated: it has {file_bytes} of {expected_bytes} bytes")
             }
             Self::ZeroedPage => "the page is all zeros: its write was lost".to_owned(),
             Self::WrongPageId { found } => {
-                format!("the page says it is page {found}: another page was written over it")
+                format!("the page has the header of page {found}: another page was written over it")
             }
             Self::WrongPageType { flags } => format!(
                 "the page is neither branch nor leaf but {} (type bits 0x{flags:02x})",
@@ -271,7 +269,7 @@ impl FaultKind {
                 "a reference to a page that holds a meta page or the free list".to_owned()
             }
             Self::MultipleReferences { cycle: true } => {
-                "the page is its own ancestor: the tree runs in a circle".to_owned()
+                "the page is its own ancestor: the tree has a cycle".to_owned()
             }
             Self::MultipleReferences { cycle: false } => {
                 "the page is referenced more than once".to_owned()
@@ -284,7 +282,7 @@ impl FaultKind {
                  or the end of the file"
             ),
             Self::ElementsOutOfPage { count, fits } => {
-                format!("the page announces {count} elements, only {fits} fit")
+                format!("the page claims {count} elements, but only {fits} fit")
             }
             Self::ElementOutOfBounds {
                 index,
@@ -293,9 +291,9 @@ impl FaultKind {
             } if end > page_bytes => {
                 format!("element {index} would end at byte {end} of a page of {page_bytes} bytes")
             }
-            Self::ElementOutOfBounds { index, .. } => format!(
-                "element {index} reaches into others, or its key is longer than bbolt takes"
-            ),
+            Self::ElementOutOfBounds { index, .. } => {
+                format!("element {index} overlaps another, or its key is too long")
+            }
             Self::KeyOrder { index } => {
                 format!("the key of element {index} is smaller than the one before it")
             }
@@ -306,25 +304,25 @@ impl FaultKind {
                 "the key of element {index} lies outside the range its parent gives this page"
             ),
             Self::EmptyBranch => "a branch page without children".to_owned(),
-            Self::TooDeep => "the tree is deeper than any real one".to_owned(),
+            Self::TooDeep => "the tree is too deep to be valid".to_owned(),
             Self::BucketTooShort { bytes } => {
                 format!("a bucket of {bytes} bytes, too short for its header of 16")
             }
             Self::InlineBucketBroken { why } => format!("the inline bucket is broken: {why}"),
-            Self::NotABucket => "a plain key stands among the buckets".to_owned(),
+            Self::NotABucket => "the root bucket contains a plain key".to_owned(),
             Self::NestedBucket { name } => {
                 format!("\"{name}\" is marked as a bucket inside a bucket; etcd has none")
             }
-            Self::TooManyBuckets => "more buckets than any etcd has".to_owned(),
+            Self::TooManyBuckets => "there are too many buckets for an etcd database".to_owned(),
             Self::Unreadable { error } => format!("the page cannot be read: {error}"),
             Self::FreelistBroken { why } => format!("the stored free list is broken: {why}"),
             Self::ReachableFreed => {
-                "the page is in use but stands in the free list: the next write may overwrite it"
+                "the page is in use but is also in the free list: the next write may overwrite it"
                     .to_owned()
             }
-            Self::DoubleFreed => "the page stands twice in the free list".to_owned(),
+            Self::DoubleFreed => "the page appears twice in the free list".to_owned(),
             Self::Leaked { pages } => format!(
-                "{pages} pages stand neither in a tree nor in the stored free list: lost space only"
+                "{pages} pages are neither in use nor in the free list, which only wastes space"
             ),
             Self::NotARevision { bytes } => {
                 format!("a key of {bytes} bytes in the bucket \"key\" is not a revision")
@@ -333,15 +331,13 @@ impl FaultKind {
                 "a value in the bucket \"key\" cannot be decoded as a key-value record".to_owned()
             }
             Self::RecordRevision { found, expected } => {
-                format!("the record at revision {expected} says it is of revision {found}")
+                format!("the record at revision {expected} contains revision {found}")
             }
             Self::BadMetaValue { name, bytes } => {
                 format!("\"{name}\" in the bucket \"meta\" has {bytes} bytes")
             }
             Self::BucketMissing { name } => format!("the bucket \"{name}\" is missing"),
-            Self::SnapshotHash { .. } => {
-                "the sha256 at the end of the snapshot does not fit its bytes".to_owned()
-            }
+            Self::SnapshotHash { .. } => "the snapshot's sha256 does not match its data".to_owned(),
         }
     }
 }

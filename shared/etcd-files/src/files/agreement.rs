@@ -9,6 +9,9 @@ use crate::wal::WalReport;
 pub(crate) struct Parts<'a> {
     pub(crate) database: Option<&'a DbReport>,
     pub(crate) wal: Option<&'a WalReport>,
+    /// The index of the snapshot that the member starts from.
+    pub(crate) start: Option<u64>,
+    /// The snapshot files that etcd reads.
     pub(crate) snapshots: &'a [RaftSnapshot],
     /// Indexes of the `.snap.db` files there are.
     pub(crate) snapshot_databases: &'a [u64],
@@ -40,7 +43,7 @@ pub(crate) fn disagreements(parts: &Parts<'_>) -> Vec<FileFault> {
     let Some(consistent_index) = index else {
         return faults;
     };
-    if let Some(snapshot) = newest.and_then(|snapshot| snapshot.index)
+    if let Some(snapshot) = parts.start
         && snapshot > consistent_index
         && !parts.snapshot_databases.contains(&snapshot)
     {

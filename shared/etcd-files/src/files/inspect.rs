@@ -110,14 +110,39 @@ fn look_at_all(
             }
         }
     }
-    let newest = newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
+    let reads_snapshot_files = reads_snapshot_files(report);
+    if !reads_snapshot_files {
+        for fault in report
+            .raft_snapshots
+            .iter_mut()
+            .filter_map(|snapshot| snapshot.fault.as_mut())
+        {
+            fault.severity = Severity::Warning;
+            fault
+                .words
+                .push_str("; etcd 3.7 and later start without this file");
+            fault.etcd_says.clear();
+        }
+    }
+    let mut newest = newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
         let start = (files.kind != FilesKind::Wal).then_some(newest.unwrap_or(0));
         progress(Progress::Begins {
             part: Part::Log,
             bytes: bytes_in(dir),
         });
-        let wal = check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error))?;
+        let check =
+            |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
+        let mut wal = check(start)?;
+        let recorded = wal.committed_snapshots().max();
+        // A damaged WAL may hide its latest snapshot record, so the file is then the better guide.
+        if !reads_snapshot_files
+            && recorded != start
+            && (recorded > start || wal.verdict != Verdict::Damaged)
+        {
+            newest = recorded;
+            wal = check(recorded.or(Some(0)))?;
+        }
         report.wal = Some(wal);
     } else if files.is_member {
         report
@@ -135,7 +160,12 @@ fn look_at_all(
         let found = disagreements(&Parts {
             database: report.database.as_ref(),
             wal: report.wal.as_ref(),
-            snapshots: &report.raft_snapshots,
+            start: newest,
+            snapshots: if reads_snapshot_files {
+                &report.raft_snapshots
+            } else {
+                &[]
+            },
             snapshot_databases: &snapshot_databases,
         });
         report.faults.extend(found);
@@ -147,14 +177,29 @@ fn look_at_all(
 fn what_else(file: &FileSource) -> &'static str {
     let mut head = [0; 4];
     if file.read_exact_at(0, &mut head).is_err() {
-        return "it is too short for one";
+        return "it is too short";
     }
     match head {
-        [b'P', b'K', 3, 4] => "it is a zip archive, unpack it first",
-        [0x1f, 0x8b, ..] => "it is packed by gzip, unpack it first",
-        [0x28, 0xb5, 0x2f, 0xfd] => "it is packed by zstd, unpack it first",
-        _ => "no page in it is one of a database",
+        [b'P', b'K', 3, 4] => "it is a zip archive; unpack it first",
+        [0x1f, 0x8b, ..] => "it is compressed with gzip; unpack it first",
+        [0x28, 0xb5, 0x2f, 0xfd] => "it is compressed with zstd; unpack it first",
+        _ => "it contains no database pages",
     }
+}
+
+/// From 3.7, etcd starts from the latest snapshot record in the WAL instead of a `.snap` file.
+fn reads_snapshot_files(report: &FilesReport) -> bool {
+    let minor = || {
+        let identity = &report.database.as_ref()?.state.as_ref()?.identity;
+        identity
+            .storage_version
+            .as_ref()?
+            .split('.')
+            .nth(1)?
+            .parse::<u32>()
+            .ok()
+    };
+    minor().is_none_or(|minor| minor < 7)
 }
 
 /// The last entry applied to the database.

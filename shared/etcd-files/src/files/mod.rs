@@ -9,3 +9,4 @@ mod snapshot_database;
 mod stamps;
 
 pub use inspect::{InspectOptions, inspect, inspect_bytes};
+pub(crate) use layout::find_files;

@@ -53,7 +53,7 @@ impl Chain {
                 FileFaultKind::RecordBroken { why },
                 name,
                 0,
-                &["wal: crc mismatch"],
+                &["crc mismatch"],
             );
         }
         while !self.is_broken {
@@ -90,7 +90,7 @@ impl Chain {
                     self.stop(kind, name, offset, &["unexpected EOF"]);
                 }
                 Frame::Garbage { .. } => {
-                    let why = "its bytes are no record".to_owned();
+                    let why = "the data is not a valid record".to_owned();
                     let kind = FileFaultKind::RecordBroken { why };
                     self.stop(
                         kind,

@@ -87,10 +87,12 @@ pub fn check_wal(
                 found: segment.sequence,
             };
             let fault = FileFault::new(kind).of(&segment.name);
-            // Which of the two depends on whether the member starts before or after the gap.
-            chain
-                .faults
-                .push(fault.says(&["wal: file not found", "crc mismatch"]));
+            // The message depends on the release and on whether the member starts before or after the gap.
+            chain.faults.push(fault.says(&[
+                "wal: file not found",
+                "do not increase continuously",
+                "crc mismatch",
+            ]));
             // What follows does not continue the chain; a second message would say no more.
             chain.is_broken = true;
         }

@@ -41,7 +41,7 @@ pub enum WalIdentityError {
         source: std::io::Error,
     },
     /// The bytes do not begin as a segment does.
-    #[error("the bytes do not begin as a WAL segment does")]
+    #[error("the data is not a WAL segment")]
     NotASegment,
 }
 

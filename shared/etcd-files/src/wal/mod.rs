@@ -12,6 +12,7 @@ mod report;
 
 pub(crate) use chain::Chain;
 pub use directory::{check_wal, segment_name};
+pub(crate) use frame::{Frame, frame_at};
 pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of};
-pub(crate) use record::ConfStateMessage;
+pub(crate) use record::{ConfStateMessage, RecordKind};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};

@@ -40,6 +40,15 @@ pub struct WalReport {
 }
 
 impl WalReport {
+    /// The snapshot records that etcd accepts: those that are committed.
+    pub(crate) fn committed_snapshots(&self) -> impl Iterator<Item = u64> {
+        let commit = self.hard_state.map_or(0, |state| state.commit);
+        self.snapshots
+            .iter()
+            .map(|snapshot| snapshot.index)
+            .filter(move |index| *index <= commit)
+    }
+
     /// Whether something is damaged that the member needs, and not only segments before it.
     pub fn is_damaged_from_start(&self) -> bool {
         let mut damages = self

@@ -9,6 +9,7 @@ use etcd_files::{FilesReport, InspectOptions, Part, Progress, Verdict, inspect};
 use serde_json::Value;
 
 use crate::member::{Member, database_at};
+use crate::writer::{database, key_value, revision};
 
 fn look(member: &Member) -> FilesReport {
     inspect(member.path(), &InspectOptions::default(), &|_| ()).unwrap()
@@ -178,4 +179,51 @@ fn a_log_that_grows_meanwhile_makes_the_verdict_unknown() {
     assert_eq!(report.verdict, Verdict::Unknown);
     let name = path.file_name().unwrap().to_str().unwrap();
     assert_eq!(report.changed, [name]);
+}
+
+#[test]
+fn etcd_3_7_starts_without_its_raft_snapshot_files() {
+    for (version, applied, if_broken, if_missing) in [
+        ("3.6.0", 18_u64, Verdict::Damaged, Verdict::Damaged),
+        ("3.7.0", 18, Verdict::Warning, Verdict::Sound),
+        // The database must still have reached the snapshot that the WAL records.
+        ("3.7.0", 12, Verdict::Damaged, Verdict::Damaged),
+    ] {
+        let mut member = Member::new(applied);
+        let meta = vec![
+            (b"consistent_index".to_vec(), applied.to_be_bytes().to_vec()),
+            (b"storageVersion".to_vec(), version.into()),
+        ];
+        let keys = vec![(revision(2, 0, false), key_value(b"a", 2, b"1"))];
+        fs::write(
+            member.snap("db"),
+            database(&[("key", keys), ("meta", meta)]),
+        )
+        .unwrap();
+        member.segment(1, (11, 20), Some(15));
+        assert_eq!(look(&member).verdict, if_missing, "{version}");
+        fs::write(
+            member.snap("0000000000000002-000000000000000f.snap"),
+            "broken",
+        )
+        .unwrap();
+        assert_eq!(look(&member).verdict, if_broken, "{version}");
+    }
+}
+
+#[test]
+fn predicted_messages_cover_every_release() {
+    let mut member = Member::new(3);
+    member.segment(0, (1, 10), None);
+    member.segment(2, (21, 30), None);
+    let messages = look(&member).wal.unwrap().faults[0].etcd_says.join("\n");
+    assert!(
+        messages.contains("do not increase continuously"),
+        "{messages}"
+    );
+    assert!(
+        etcd_files::BboltAge::From137
+            .etcd_versions()
+            .contains("3.4.24+")
+    );
 }

@@ -45,9 +45,12 @@ fn what_is_packed_wants_to_be_unpacked() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
     for (head, says) in [
-        (*b"PK\x03\x04", "is a zip archive, unpack it first"),
-        ([0x1f, 0x8b, 8, 0], "is packed by gzip, unpack it first"),
-        (*b"text", "no page in it"),
+        (*b"PK\x03\x04", "is a zip archive; unpack it first"),
+        (
+            [0x1f, 0x8b, 8, 0],
+            "is compressed with gzip; unpack it first",
+        ),
+        (*b"text", "no database pages"),
     ] {
         for length in [head.len(), 5000, 20_000] {
             let mut bytes = head.to_vec();

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a data directory still contains of the v2 API, which etcd 3.6 removed.
+//!
+//! The v2 store has no file of its own. It is the content of the latest raft snapshot plus the WAL
+//! entries after it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use prost::Message;
+use serde::Deserialize;
+use thiserror::Error;
+
+use crate::files::find_files;
+use crate::raftsnap::read_v2_store;
+use crate::wal::{Frame, RecordKind, frame_at};
+use crate::window::Window;
+use crate::{DbError, FileSource, FilesReport, Identity};
+
+/// A store without user keys has a few hundred kilobytes.
+const MAX_STORE_BYTES: u64 = 256 << 20;
+
+/// The v2 content of a data directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct V2Content {
+    /// Keys, empty directories, users and roles in the latest raft snapshot.
+    pub keys: u64,
+    /// v2 requests of clients that etcd would replay from the WAL.
+    pub wal_requests: u64,
+    /// The members in the v2 store by hex ID, and whether each is a learner.
+    pub members: BTreeMap<String, bool>,
+}
+
+/// Why the v2 content is unknown.
+#[derive(Debug, Error)]
+pub enum V2Error {
+    /// The database or the WAL is missing.
+    #[error("the path is not a complete data directory")]
+    NotADataDir,
+    /// A file could not be opened.
+    #[error(transparent)]
+    Unreadable(#[from] DbError),
+    /// The WAL cannot be read to its end.
+    #[error("the WAL is damaged")]
+    DamagedWal,
+    /// The store in this raft snapshot cannot be decoded.
+    #[error("the v2 store in {0:?} is invalid or larger than the limit of {limit} MiB", limit = MAX_STORE_BYTES >> 20)]
+    InvalidStore(String),
+}
+
+/// Reads the v2 content of the data directory at `path`, which `report` describes.
+///
+/// # Errors
+/// If a part of the v2 store is missing or unreadable.
+pub fn read_v2_content(
+    path: &Path,
+    wal_dir: Option<&Path>,
+    report: &FilesReport,
+) -> Result<V2Content, V2Error> {
+    let files = find_files(path, wal_dir)?;
+    let state = report
+        .database
+        .as_ref()
+        .and_then(|database| database.state.as_ref());
+    let (Some(snap_dir), Some(wal_dir), Some(wal), Some(state)) =
+        (&files.snap_dir, &files.wal_dir, &report.wal, state)
+    else {
+        return Err(V2Error::NotADataDir);
+    };
+    if wal.is_damaged_from_start() {
+        return Err(V2Error::DamagedWal);
+    }
+    let open = |path: &Path| FileSource::open(path).map_err(|error| DbError::io(path, error));
+
+    let snapshot = report.raft_snapshots.iter().rfind(|snapshot| {
+        wal.committed_snapshots()
+            .any(|index| Some(index) == snapshot.index)
+    });
+    let root = match snapshot {
+        Some(snapshot) => {
+            read_v2_store(&open(&snap_dir.join(&snapshot.name))?, MAX_STORE_BYTES)
+                .and_then(|json| serde_json::from_slice::<Store>(&json).ok())
+                .ok_or_else(|| V2Error::InvalidStore(snapshot.name.clone()))?
+                .root
+        }
+        None => Node::default(),
+    };
+    let start = snapshot.and_then(|snapshot| snapshot.index).unwrap_or(0);
+
+    let mut changes: Vec<(u64, Change)> = Vec::new();
+    for segment in &wal.segments {
+        let file = open(&wal_dir.join(&segment.name))?;
+        let mut window = Window::new(&file);
+        let mut offset = 0;
+        while offset < segment.used_bytes {
+            let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+                return Err(V2Error::DamagedWal);
+            };
+            offset = next;
+            if record.known_kind() == Some(RecordKind::Entry) {
+                let entry = Entry::decode(record.data()).map_err(|_| V2Error::DamagedWal)?;
+                // A new leader overwrites entries that were never committed.
+                changes.truncate(changes.partition_point(|(index, _)| *index < entry.index));
+                if entry.index > start {
+                    changes.extend(entry.change().map(|change| (entry.index, change)));
+                }
+            }
+        }
+    }
+
+    let mut content = V2Content {
+        keys: root.user_keys(),
+        wal_requests: 0,
+        members: root.members(),
+    };
+    for (index, change) in changes {
+        match change {
+            Change::ClientRequest => content.wal_requests += 1,
+            Change::Membership(change) => {
+                change.replay(index, &state.identity, &mut content.members)
+            }
+        }
+    }
+    Ok(content)
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Store {
+    root: Node,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Node {
+    value: String,
+    children: Option<BTreeMap<String, Self>>,
+}
+
+impl Node {
+    fn child(&self, name: &str) -> Option<&Self> {
+        self.children.as_ref()?.get(name)
+    }
+
+    /// etcd's own check does not see hidden nodes, whose names start with an underscore.
+    fn visible(&self) -> impl Iterator<Item = (&String, &Self)> {
+        self.children
+            .iter()
+            .flatten()
+            .filter(|(name, _)| !name.starts_with('_'))
+    }
+
+    fn leaves(&self) -> u64 {
+        self.visible().map(|(_, child)| child.leaves().max(1)).sum()
+    }
+
+    /// `/0` is the membership. `/2` is authentication, whose empty directories cannot be deleted.
+    fn user_keys(&self) -> u64 {
+        self.visible()
+            .map(|(name, node)| match name.as_str() {
+                "0" => 0,
+                "2" => node.visible().map(|(_, child)| child.leaves()).sum(),
+                _ => node.leaves(),
+            })
+            .sum()
+    }
+
+    fn members(&self) -> BTreeMap<String, bool> {
+        let members = self.child("0").and_then(|cluster| cluster.child("members"));
+        members
+            .into_iter()
+            .flat_map(Self::visible)
+            .filter_map(|(id, member)| {
+                Some((
+                    id.clone(),
+                    member
+                        .child("raftAttributes")?
+                        .value
+                        .contains(r#""isLearner":true"#),
+                ))
+            })
+            .collect()
+    }
+}
+
+enum Change {
+    ClientRequest,
+    Membership(ConfChange),
+}
+
+/// `raftpb.Entry`.
+#[derive(Message)]
+struct Entry {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
+}
+
+/// `etcdserverpb.Request`. A v3 request also decodes as this: its field 2 is empty or a nested v2
+/// request.
+#[derive(Message)]
+struct Request {
+    #[prost(bytes = "vec", tag = "2")]
+    method: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    path: Vec<u8>,
+}
+
+/// `raftpb.ConfChange`.
+#[derive(Message)]
+struct ConfChange {
+    #[prost(int32, tag = "2")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    member: u64,
+}
+
+impl Entry {
+    const CONF_CHANGE: i32 = 1;
+
+    fn change(&self) -> Option<Change> {
+        if self.kind == Self::CONF_CHANGE {
+            return ConfChange::decode(&*self.data).ok().map(Change::Membership);
+        }
+        let mut request = Request::decode(&*self.data).ok()?;
+        if !request.method.first()?.is_ascii_uppercase() {
+            request = Request::decode(&*request.method).ok()?;
+        }
+        // etcd 3.5 itself writes these two, and 3.6 converts them.
+        let path = request.path;
+        let is_internal = path == b"/0/version"
+            || path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
+        (request.method != b"PUT" || !is_internal).then_some(Change::ClientRequest)
+    }
+}
+
+impl ConfChange {
+    const ADD_OR_PROMOTE: i32 = 0;
+    const REMOVE: i32 = 1;
+    const ADD_LEARNER: i32 = 3;
+
+    /// Applies the change as far as the database has, so that the two lists can be compared.
+    fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
+        let id = format!("{:x}", self.member);
+        let in_v3 = v3
+            .members
+            .iter()
+            .find(|member| member.id == id)
+            .map(|member| member.is_learner);
+        let is_learner = match self.kind {
+            _ if Some(index) > v3.consistent_index => in_v3,
+            Self::REMOVE => None,
+            // The WAL also contains the additions that etcd rejected.
+            _ if in_v3.is_none() => return,
+            Self::ADD_OR_PROMOTE => Some(false),
+            Self::ADD_LEARNER => members.get(&id).copied().or(Some(true)),
+            _ => return,
+        };
+        match is_learner {
+            Some(is_learner) => members.insert(id, is_learner),
+            None => members.remove(&id),
+        };
+    }
+}
