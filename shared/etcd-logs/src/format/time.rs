@@ -19,7 +19,7 @@ pub(super) fn epoch(text: &[u8]) -> Option<Timestamp> {
 }
 
 /// The seconds since midnight of a leading `HH:MM:SS`.
-#[inline]
+#[inline(always)]
 pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
     let &[h, hh, b':', m, mm, b':', s, ss, ..] = text else {
         return None;

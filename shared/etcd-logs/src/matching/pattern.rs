@@ -217,6 +217,7 @@ fn literals(pieces: &[Piece]) -> impl Iterator<Item = &str> {
 }
 
 impl Gap {
+    #[inline(always)]
     fn may_hold(self, c: char) -> bool {
         match self {
             Self::Int => c.is_ascii_digit() || c == '-',

@@ -77,9 +77,9 @@ pub(super) fn width(line: &str) -> usize {
 }
 
 /// A line without the border that k9s and similar tools draw around it.
-#[inline]
+#[inline(always)]
 pub(super) fn unframed(line: &str) -> &str {
-    match line.strip_prefix('│') {
+    match line.strip_prefix("│") {
         Some(inner) => inner
             .strip_prefix(' ')
             .unwrap_or(inner)

@@ -95,7 +95,12 @@ impl Scanner<'_> {
                 if let Some(peer) = peer {
                     self.life.connect(peer, self.time);
                 }
-                self.life.end(catalogue, OverWhen::Peer, peer.or(Some("")));
+                // If the ID was cut off, assume any peer. The prober reports those that are still down.
+                self.life.end(
+                    catalogue,
+                    OverWhen::Peer,
+                    peer.or((!record.truncated).then_some("")),
+                );
             }
             EventKind::Disarmed => self.life.end(catalogue, OverWhen::Disarm, None),
             EventKind::Shutdown => {

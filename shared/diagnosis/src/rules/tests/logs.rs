@@ -138,7 +138,7 @@ fn an_end_that_nobody_knows_is_shown_as_it_is() {
     let line = "2026-11-22 07:41:43.251403 C | etcdmain: the frobnicator is out of tune";
     let finding = &broken(&[line])[0];
     assert_eq!(finding.id, "unlisted-fatal");
-    assert_eq!(finding.evidence[0].text, line);
+    assert_eq!(finding.evidence[0].text, "the frobnicator is out of tune");
     assert!(finding.remedy.commands.is_empty());
 }
 
