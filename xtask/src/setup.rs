@@ -41,6 +41,7 @@ impl Setup {
         let api = setup::kubernetes(KubernetesBinary::ApiServer)?;
         printer.data(&format!("kube-apiserver: {}", api.display()));
         printer.data(&format!("kubectl: {}", setup::kubectl()?.display()));
+        printer.data(&format!("promtool: {}", setup::promtool()?.display()));
         for suite in ["bookworm", "trixie", "sid"] {
             let engine = setup::docker_engine(suite)?;
             printer.data(&format!("docker engine {}: Debian {suite}", engine.version));

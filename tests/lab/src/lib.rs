@@ -26,6 +26,7 @@ mod kubeadm;
 mod lab_type;
 mod leash;
 mod lock;
+pub mod loopback;
 mod node;
 mod of_the_machine;
 mod process;

@@ -52,6 +52,14 @@ pub fn unpacked(suite: &str, packages: &[&str]) -> Result<PathBuf> {
     })
 }
 
+/// Prometheus's promtool. Installing the package would start the server.
+///
+/// # Errors
+/// As [`unpacked`].
+pub fn promtool() -> Result<PathBuf> {
+    Ok(unpacked("bookworm", &["prometheus"])?.join("usr/bin/promtool"))
+}
+
 /// A root for apt of its own: its sources, lists and caches, no word about what is installed.
 struct AptRoot {
     folder: tempfile::TempDir,

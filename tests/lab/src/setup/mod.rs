@@ -18,7 +18,7 @@ mod say;
 pub use cache::root as cache_root;
 pub use cargo_tools::{cargo_deny, cargo_nextest};
 pub use conda::conda_packages;
-pub use debian::unpacked as debian_packages;
+pub use debian::{promtool, unpacked as debian_packages};
 pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
