@@ -212,6 +212,20 @@ fn every_fixture_has_a_case_and_is_found() {
 }
 
 #[test]
+fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
+    let text = fs::read_to_string(folder().join("kops-1.29.json")).unwrap();
+    for (name, port) in [("events", 4002), ("leases", 4004)] {
+        let text = text.replace("etcd-manager-events", &format!("etcd-manager-{name}"));
+        let found = discover(&serde_json::from_str(&text).unwrap())
+            .unwrap()
+            .found;
+        let notes = found.notes.join("; ");
+        assert!(notes.contains(&format!("{name} on port {port}")), "{notes}");
+        assert_eq!(notes.matches("separate etcd").count(), 1, "{notes}");
+    }
+}
+
+#[test]
 fn where_there_is_none_the_reason_is_named() {
     for (name, words) in [
         ("eks-1.33", "managed by Amazon EKS"),

@@ -7,10 +7,12 @@ use crate::etcd::Endpoint;
 use crate::kubernetes::discovery::pod::etcd_in;
 use crate::kubernetes::discovery::{ApiObjects, Discovered, EtcdPod, Runs};
 
-/// The client port of the cluster `main`; `events` has 4002 (kops pkg/model/components/etcdmanager).
+/// The client port of the cluster `main` (kops pkg/model/components/etcdmanager).
 const MAIN_CLIENT_PORT: u16 = 4001;
+/// The optional clusters and their client ports (kops pkg/wellknownports).
+const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
 
-/// kops: etcd-manager pods, which run etcd as a child, for two clusters.
+/// kops: etcd-manager pods, which run etcd as a child.
 pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     let mut pods = Vec::new();
     for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
@@ -43,7 +45,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if let Some(pod) = found.pods.first() {
         // kops docs/operations/etcd_administration: its certificates name no node's address.
         let note = format!(
-            "etcd-manager keeps etcd's client and certificates to itself; ask in its pod: `kubectl -n \
+            "etcdctl and the certificates are only in the etcd-manager pod; check etcd there: `kubectl -n \
              kube-system exec {} -- sh -c 'D=/rootfs/srv/kubernetes/kube-apiserver; [ -d $D ] || \
              D=/rootfs/etc/kubernetes/pki/kube-apiserver; ETCDCTL_API=3 \
              $(ls /opt/etcd-v3*/etcdctl | tail -n 1) --endpoints=https://127.0.0.1:{MAIN_CLIENT_PORT} \
@@ -52,12 +54,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         );
         found = found.noted(note);
     }
-    let events = objects.labelled("kube-system", "k8s-app", "etcd-manager-events");
-    if events.count() > 0 {
-        found = found.noted(
-            "kops runs a second etcd for events (client port 4002): name it with `--endpoints` to \
-             look at it",
-        );
+    for (name, port) in OTHER_CLUSTERS {
+        let label = format!("etcd-manager-{name}");
+        if objects.labelled("kube-system", "k8s-app", &label).count() > 0 {
+            found = found.noted(format!(
+                "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
+            ));
+        }
     }
     Some(found)
 }
