@@ -36,7 +36,7 @@ pub use nodes::{DiscoveredNode, DiscoveredNodes};
 pub use one_cluster::of_one_cluster;
 pub use open::{open, settings};
 pub use password::with_password;
-pub use settings::{Login, Origin, Settings};
+pub use settings::{Login, Origin, Settings, follows_context};
 pub use silent_hosts::SilentHosts;
 pub use source::docker::{EngineTarget, endpoints_of, targets as engine_targets};
 pub use source::kubernetes::selection as kubernetes_selection;

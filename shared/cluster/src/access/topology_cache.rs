@@ -120,6 +120,11 @@ fn place(endpoint: &Endpoint) -> Option<String> {
     (!is_here).then(|| endpoint.authority())
 }
 
+fn read(file: &Path) -> Option<Topology> {
+    let topology: Topology = serde_json::from_str(&fs::read_to_string(file).ok()?).ok()?;
+    (topology.schema == SCHEMA).then_some(topology)
+}
+
 /// The folder of the cache.
 #[derive(Clone, Debug)]
 pub struct TopologyCache {
@@ -140,9 +145,15 @@ impl TopologyCache {
         }
     }
 
-    /// The newest topology that one of the keys leads to. A dead member's own endpoint leads to the
+    /// The context's own topology, or else the newest that one of the keys leads to.
+    /// A dead member's own endpoint leads to the
     /// others. Unreadable files are passed over: a cache may be damaged without harm.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
+        // Reading every file for every context would make a check of all contexts quadratic.
+        let own = keys.context.as_ref().and(keys.file(ClusterId::default()));
+        if let Some(topology) = own.and_then(|file| read(&self.folder.join(file))) {
+            return Some(topology);
+        }
         let keys = keys.all();
         let found = self
             .all()
@@ -157,9 +168,7 @@ impl TopologyCache {
             return Vec::new();
         };
         entries
-            .filter_map(|entry| fs::read_to_string(entry.ok()?.path()).ok())
-            .filter_map(|text| serde_json::from_str::<Topology>(&text).ok())
-            .filter(|topology| topology.schema == SCHEMA)
+            .filter_map(|entry| read(&entry.ok()?.path()))
             .collect()
     }
 

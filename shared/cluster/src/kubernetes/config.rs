@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use kube::{Client, Config};
 
-use super::KubeError;
-use super::error::PROGRAM;
+use super::error::PLUGIN;
 use super::kubeconfig::Chosen;
+use super::login::{kuberc, oidc, plugin};
+use super::{Fleet, KubeError};
 
 /// Which cluster is meant: kubectl's flags.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
     /// `--kubeconfig`.
     pub kubeconfig: Option<PathBuf>,
+    /// Set when this context is one of many in the same run. A login then never uses the terminal, and
+    /// a managed control plane is reported as [`KubeError::Managed`].
+    pub fleet: Option<Fleet>,
     /// `--context`.
     pub context: Option<String>,
     /// `--kube-cluster`.
@@ -45,6 +49,8 @@ pub struct KubeTarget {
     /// The same without a limit on how long an answer may take: an exec and a port-forward last as
     /// long as they are used.
     pub streams: Client,
+    /// See [`Selection::fleet`].
+    pub(super) in_fleet: bool,
 }
 
 /// How long a program of the kubeconfig may take to fetch credentials where a person may have to type
@@ -58,6 +64,7 @@ pub struct KubeLogin {
     pub server: String,
     context: Option<String>,
     config: Config,
+    selection: Selection,
 }
 
 impl KubeLogin {
@@ -97,6 +104,7 @@ impl KubeLogin {
             server: server.trim_end_matches('/').to_owned(),
             context,
             config,
+            selection: selection.clone(),
         })
     }
 
@@ -105,41 +113,52 @@ impl KubeLogin {
     ///
     /// # Errors
     /// There are no credentials, or none in time.
-    pub async fn log_in(self) -> Result<KubeTarget, KubeError> {
-        let exec = self.config.auth_info.exec.as_ref();
+    pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
+        let server = self.server.clone();
+        let no_credentials = |why| KubeError::NoCredentials {
+            server: server.clone(),
+            why,
+        };
+        let user = &mut self.config.auth_info;
+        if user.auth_provider.as_ref().is_some_and(oidc::is_expired) {
+            user.auth_provider = Some(oidc::renew(&self.selection).await.map_err(no_credentials)?);
+        }
+        // As in kubectl, a stored token takes precedence over a plugin.
+        let has_token = user.token.is_some() || user.token_file.is_some();
+        let exec = user.exec.as_ref().filter(|_| !has_token);
         let Some(program) = exec.and_then(|exec| exec.command.clone()) else {
             return self.target();
         };
+        let failed = |why: String| no_credentials(format!("{why} (command: {program:?})"));
+        let too_slow = |limit: Duration| {
+            failed(format!(
+                "{PLUGIN} did not finish within {limit:?} and may be waiting for a login"
+            ))
+        };
+        kuberc::check(&program).map_err(failed)?;
+        if let Some(exec) = user.exec.take_if(|_| self.selection.fleet.is_some()) {
+            let fetched = tokio::time::timeout(LOGIN, plugin::fetch(&program, exec, user)).await;
+            fetched.map_err(|_| too_slow(LOGIN))?.map_err(failed)?;
+            return self.target();
+        }
         let limit = if std::io::stdin().is_terminal() {
             LOGIN_BY_A_PERSON
         } else {
             LOGIN
         };
-        let failed = |server: &str, why: String| KubeError::NoCredentials {
-            server: server.to_owned(),
-            why: format!("{why}; it is {program:?}"),
-        };
-        let server = self.server.clone();
         let runtime = tokio::runtime::Handle::current();
-        let (tell, told) = tokio::sync::oneshot::channel();
-        // The program is waited for without any deadline there: on a thread of the runtime's own that
-        // would hold up the end of this one.
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        // kube waits for the plugin without a deadline. On one of the runtime's own threads, that would
+        // keep this process from exiting.
         std::thread::spawn(move || {
             let _entered = runtime.enter();
-            // Nobody to tell: it took too long.
-            drop(tell.send(self.target()));
+            drop(sender.send(self.target()));
         });
-        match tokio::time::timeout(limit, told).await {
-            Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(&server, why)),
+        match tokio::time::timeout(limit, receiver).await {
+            Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
             Ok(Ok(target)) => target,
-            Ok(Err(_)) => Err(failed(&server, format!("{PROGRAM} was given up"))),
-            Err(_) => {
-                let seconds = limit.as_secs();
-                Err(failed(
-                    &server,
-                    format!("{PROGRAM} did not end within {seconds} s"),
-                ))
-            }
+            Ok(Err(_)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
+            Err(_) => Err(too_slow(limit)),
         }
     }
 
@@ -158,6 +177,7 @@ impl KubeLogin {
         Ok(KubeTarget {
             client: client(config)?,
             streams: client(endless)?,
+            in_fleet: self.selection.fleet.is_some(),
             context: self.context,
             server: server.clone(),
         })

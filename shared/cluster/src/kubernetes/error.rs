@@ -32,7 +32,7 @@ pub enum KubeError {
         why: String,
     },
     /// There is no kubeconfig at all.
-    #[error("there is no kubeconfig and this is not a pod")]
+    #[error("no kubeconfig or in-cluster credentials were found")]
     NoKubeconfig,
     /// The kubeconfig's user has no credentials.
     #[error("no credentials for the API server {server}: {why}")]
@@ -51,7 +51,9 @@ pub enum KubeError {
         why: String,
     },
     /// The API server answers, and says no.
-    #[error("the API server {server} answered {what} with {code} {reason}: {message}")]
+    #[error(
+        "the API server {server} rejected the request for {what} with {code} {reason}: {message}"
+    )]
     Answered {
         /// Its address.
         server: String,
@@ -65,10 +67,16 @@ pub enum KubeError {
         message: String,
     },
     /// It lives, and its own etcd does not answer it.
-    #[error("the API server {server} lives, but etcd does not answer it")]
+    #[error("the API server {server} is running, but cannot reach etcd")]
     NoEtcd {
         /// Its address.
         server: String,
+    },
+    /// A cloud provider runs etcd, so there is nothing to check.
+    #[error("the control plane is managed by {provider}")]
+    Managed {
+        /// Its name, such as "Amazon EKS".
+        provider: &'static str,
     },
     /// It did not end in time.
     #[error("the API server {server} did not finish {what} within {seconds} s")]
@@ -81,7 +89,7 @@ pub enum KubeError {
         seconds: u64,
     },
     /// Anything else.
-    #[error("the API server {server} could not be asked for {what}: {why}")]
+    #[error("the request to the API server {server} for {what} failed: {why}")]
     Other {
         /// Its address.
         server: String,
@@ -93,13 +101,16 @@ pub enum KubeError {
 }
 
 impl KubeError {
+    /// The [`Explain::id`] of [`Self::Managed`].
+    pub const MANAGED: &str = "managed";
+
     /// From a failed kubeconfig.
     pub fn from_kubeconfig(file: &str, error: &KubeconfigError) -> Self {
         let why = match error {
             // The parser's own text shows the lines around the fault, hence tokens and keys.
             KubeconfigError::Parse(error) => match error.location() {
-                Some(at) => format!("its line {} is none of a kubeconfig", at.line()),
-                None => "it is no kubeconfig".to_owned(),
+                Some(at) => format!("line {} is not valid", at.line()),
+                None => "it is not a kubeconfig".to_owned(),
             },
             _ => innermost(error),
         };
@@ -145,7 +156,7 @@ impl KubeError {
                 server,
                 what,
                 why: format!(
-                    "a proxy of the kind {}:// is not supported",
+                    "the proxy scheme {}:// is not supported",
                     proxy_url.scheme_str().unwrap_or_default()
                 ),
             },
@@ -170,25 +181,24 @@ fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
     None
 }
 
-/// What an exec plugin is called here.
-pub(super) const PROGRAM: &str = "the program that the kubeconfig names for them";
+/// What messages call an exec plugin.
+pub(super) const PLUGIN: &str = "the credential plugin";
 
-/// kube's own text repeats the program's whole command, its variables and what it printed: secrets.
+/// How a plugin failed, with the last line of its stderr. Its stdout may hold a token.
+pub(super) fn exit_reason(output: &std::process::Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let last = stderr.lines().rfind(|line| !line.trim().is_empty());
+    let last = last.map(|line| format!(": {}", line.trim()));
+    format!("failed with {}{}", output.status, last.unwrap_or_default())
+}
+
+/// kube's own text repeats the plugin's command, variables and output, all of which can be secret.
 fn no_credentials(error: &AuthError) -> String {
     match error {
-        AuthError::AuthExecStart(why) => format!("{PROGRAM} cannot be started: {why}"),
-        AuthError::AuthExecRun { out, .. } => {
-            let said = String::from_utf8_lossy(&out.stderr);
-            let last = said.lines().rfind(|line| !line.trim().is_empty());
-            let last = last.map(|line| format!(": {}", line.trim()));
-            format!(
-                "{PROGRAM} failed with {}{}",
-                out.status,
-                last.unwrap_or_default()
-            )
-        }
+        AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),
+        AuthError::AuthExecRun { out, .. } => format!("{PLUGIN} {}", exit_reason(out)),
         AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
-            format!("{PROGRAM} printed none")
+            format!("{PLUGIN} returned no credentials")
         }
         other => other.to_string(),
     }
@@ -198,10 +208,10 @@ fn no_credentials(error: &AuthError) -> String {
 fn refused_upgrade(code: u16) -> &'static str {
     match code {
         401 => "not logged in",
-        403 => "no right to do that",
+        403 => "permission denied",
         404 => "there is no such pod",
-        400 => "the container does not run, or there is none of that name",
-        500 => "the kubelet did not let it through, or does not answer",
+        400 => "the container is not running or does not exist",
+        500 => "the kubelet rejected the request or is not responding",
         502..=504 => "the node's kubelet cannot be reached",
         _ => "refused",
     }
@@ -214,8 +224,11 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
         last = inner;
     }
     let text = last.to_string();
-    if text.contains("close_notify") || text == "connection closed before message completed" {
-        return "it closed the connection at once: perhaps a load balancer without a live server"
+    if text.contains("close_notify")
+        || text == "tls handshake eof"
+        || text == "connection closed before message completed"
+    {
+        return "the connection was closed immediately, possibly by a load balancer with no healthy backend"
             .to_owned();
     }
     // rustls and others end some texts with a link to their own manual.
@@ -229,6 +242,7 @@ impl KubeError {
     /// Whether the API server is there and turned the request down.
     pub fn says_no(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
+            || matches!(self, Self::Managed { .. })
     }
 
     /// Whether it is the answer to a question about readiness that names etcd among the checks that failed
@@ -264,11 +278,22 @@ impl Explain for KubeError {
         }
     }
 
+    fn id(&self) -> Option<&'static str> {
+        match self {
+            Self::Managed { .. } => Some(Self::MANAGED),
+            Self::NoCredentials { .. } | Self::Answered { code: 401, .. } => Some("login-required"),
+            Self::Answered { code: 403, .. } => Some("api-forbidden"),
+            Self::Unreachable { .. } | Self::TimedOut { .. } => Some("api-unreachable"),
+            Self::NoEtcd { .. } => Some("api-without-etcd"),
+            _ => None,
+        }
+    }
+
     fn hint(&self) -> Option<String> {
         match self {
             Self::UnknownContext { known, .. } | Self::NoCurrentContext { known } => {
                 Some(if known.is_empty() {
-                    "it has no contexts at all; name another file with `--kubeconfig FILE`"
+                    "it has no contexts; specify another file with `--kubeconfig FILE`"
                         .to_owned()
                 } else {
                     format!(
@@ -277,29 +302,15 @@ impl Explain for KubeError {
                     )
                 })
             }
-            Self::Kubeconfig { .. } => {
-                Some("name a readable kubeconfig with `--kubeconfig FILE`".to_owned())
-            }
-            Self::NoKubeconfig => Some(
-                "name one with `--kubeconfig FILE`, or reach etcd itself with `--endpoints` or \
-                 `--docker-host`"
-                    .to_owned(),
-            ),
-            Self::NoCredentials { .. } => Some(
-                "log in as for kubectl (`kubectl get nodes` must work), or name another user with \
-                 `--kube-user`"
-                    .to_owned(),
-            ),
+            Self::Kubeconfig { .. } => Some("specify a valid kubeconfig with `--kubeconfig FILE`".to_owned()),
+            Self::NoKubeconfig => Some("specify one with `--kubeconfig FILE`, or connect to etcd directly with `--endpoints`".to_owned()),
+            Self::NoCredentials { .. } => Some("log in so that `kubectl get nodes` works, or choose another user with `--kube-user`".to_owned()),
             Self::Answered { code: 401, .. } => Some(
-                "its credentials may have run out: log in again, or name another user with \
-                 `--kube-user`; on a kubeadm node `kubeadm certs check-expiration` tells of those in \
-                 /etc/kubernetes/admin.conf"
+                "your credentials may have expired. Log in again, or choose another user with \
+                 `--kube-user`. To check admin.conf on a kubeadm node:\n  kubeadm certs check-expiration"
                     .to_owned(),
             ),
-            Self::Answered { code: 403, .. } => Some(
-                "`kubectl etcd-health --rbac` prints the ClusterRoles that each way needs"
-                    .to_owned(),
-            ),
+            Self::Answered { code: 403, .. } => Some("print the permissions that each access method needs:\n  kubectl etcd-health --rbac".to_owned()),
             _ => None,
         }
     }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use kube::Config;
 use kube::config::{
@@ -10,6 +13,39 @@ use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
 
 use super::proxy::proxy_to;
 use super::{KubeError, Selection};
+
+/// The kubeconfig of a run that checks many contexts. It is parsed once, because parsing it for each
+/// context would take quadratic time.
+#[derive(Clone)]
+pub struct Fleet(Arc<Kubeconfig>);
+
+impl Fleet {
+    /// Reads this file, or else the files that kubectl would read.
+    pub fn load(kubeconfig: Option<PathBuf>) -> Result<Self, KubeError> {
+        let selection = Selection {
+            kubeconfig,
+            ..Selection::default()
+        };
+        let kubeconfig = read(&selection)?.ok_or_else(|| missing(file_name(&selection)))?;
+        Ok(Self(Arc::new(kubeconfig)))
+    }
+
+    /// The names of its contexts.
+    pub fn context_names(&self) -> BTreeSet<String> {
+        self.0
+            .contexts
+            .iter()
+            .map(|context| context.name.clone())
+            .collect()
+    }
+}
+
+// A kubeconfig holds credentials.
+impl std::fmt::Debug for Fleet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Fleet").finish_non_exhaustive()
+    }
+}
 
 /// The kubeconfig context that is meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +92,7 @@ pub(super) struct Chosen {
     /// The context's name.
     pub name: String,
     cluster: Cluster,
-    user: AuthInfo,
+    pub user: AuthInfo,
     /// The files, for messages.
     files: String,
 }
@@ -64,7 +100,11 @@ pub(super) struct Chosen {
 impl Chosen {
     /// `None` where there is no kubeconfig.
     pub fn read(selection: &Selection) -> Result<Option<Self>, KubeError> {
-        let Some(kubeconfig) = read(selection)? else {
+        let kubeconfig = match &selection.fleet {
+            Some(Fleet(parsed)) => Some(Arc::clone(parsed)),
+            None => read(selection)?.map(Arc::new),
+        };
+        let Some(kubeconfig) = kubeconfig else {
             return Ok(None);
         };
         let name = chosen(&kubeconfig, selection)?;
@@ -73,18 +113,22 @@ impl Chosen {
             file: files.clone(),
             why,
         };
-        let context = kubeconfig.contexts.into_iter().find(|c| c.name == name);
+        let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
         let context = context.and_then(|named| named.context).unwrap_or_default();
         let cluster = selection.cluster.as_ref().unwrap_or(&context.cluster);
-        let found = kubeconfig.clusters.into_iter().find(|c| c.name == *cluster);
+        let found = kubeconfig
+            .clusters
+            .iter()
+            .find(|c| c.name == *cluster)
+            .cloned();
         let found = found
             .and_then(|named| named.cluster)
             .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
-        let is_user = |user: &NamedAuthInfo| match (&selection.user, &context.user) {
+        let is_user = |user: &&NamedAuthInfo| match (&selection.user, &context.user) {
             (Some(name), _) | (None, Some(name)) => user.name == *name,
             (None, None) => false,
         };
-        let user = kubeconfig.auth_infos.into_iter().find(is_user);
+        let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
         if let (Some(name), None) = (&selection.user, &user) {
             return Err(unusable(format!("it has no user named \"{name}\"")));
         }
@@ -125,14 +169,14 @@ impl Chosen {
         let server = self.cluster.server.clone().unwrap_or_default();
         let server = server.parse::<http::Uri>().map_err(|error| {
             unusable(format!(
-                "the address of its cluster, \"{server}\", is none: {error}"
+                "the server address \"{server}\" is not valid: {error}"
             ))
         })?;
         let known = ExecAuthCluster::try_from(&self.cluster)
             .map_err(|error| KubeError::from_kubeconfig(&file, &error))?;
         let variable = |name: &str| std::env::var(name).ok();
         let proxy = proxy_to(&server, self.cluster.proxy_url.as_deref(), variable)
-            .map_err(|place| unusable(format!("{place} is no URL of a proxy")))?;
+            .map_err(|place| unusable(format!("{place} is not a valid proxy URL")))?;
         let mut config = Config::new(server);
         config.proxy_url = proxy;
         config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
@@ -197,10 +241,14 @@ fn read(selection: &Selection) -> Result<Option<Kubeconfig>, KubeError> {
             None => next,
         });
     }
-    merged.map(Some).ok_or_else(|| KubeError::Kubeconfig {
-        file: file.clone(),
+    merged.map(Some).ok_or_else(|| missing(file.clone()))
+}
+
+fn missing(file: String) -> KubeError {
+    KubeError::Kubeconfig {
+        file,
         why: "there is no such file".to_owned(),
-    })
+    }
 }
 
 fn is_missing(error: &KubeconfigError) -> bool {
@@ -208,18 +256,21 @@ fn is_missing(error: &KubeconfigError) -> bool {
 }
 
 fn chosen(kubeconfig: &Kubeconfig, selection: &Selection) -> Result<String, KubeError> {
-    let known: Vec<String> = kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
+    let known = || kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
     let current = kubeconfig
         .current_context
         .clone()
         .filter(|name| !name.is_empty());
     let Some(name) = selection.context.clone().or(current) else {
-        return Err(KubeError::NoCurrentContext { known });
+        return Err(KubeError::NoCurrentContext { known: known() });
     };
-    if known.contains(&name) {
+    if kubeconfig.contexts.iter().any(|c| c.name == name) {
         Ok(name)
     } else {
-        Err(KubeError::UnknownContext { name, known })
+        Err(KubeError::UnknownContext {
+            name,
+            known: known(),
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
 use kube::api::ListParams;
 
-use super::discovery::{ApiObjects, Discovered, Runs, discover};
+use super::discovery::{ApiObjects, Discovered, Runs, discover, managed_by};
 use super::{KubeError, KubeTarget};
 
 /// Where a cluster's own etcd and API servers are, and by which labels.
@@ -80,6 +80,10 @@ pub async fn observe(
         .as_ref()
         .is_some_and(|d| !matches!(d.source, "none") || !d.found.endpoints.is_empty());
     if !own && namespace.is_none() {
+        // An application's etcd must not decide the verdict of a managed cluster among many.
+        if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
+            return Err(KubeError::Managed { provider });
+        }
         let (more, refused) = pods_anywhere(target).await;
         if more.is_empty() {
             notes.extend(refused);
@@ -88,8 +92,7 @@ pub async fn observe(
             if let Some(first) = discovery {
                 notes.extend(first.found.notes);
                 notes.push(
-                    "the etcd that was found in pods is an application's, not the API server's own"
-                        .to_owned(),
+                    "these etcd pods belong to an application, not to the API server".to_owned(),
                 );
             }
             discovery = discover(&objects);
@@ -101,7 +104,7 @@ pub async fn observe(
         None => (
             "none",
             Discovered {
-                what: "nowhere to be seen".to_owned(),
+                what: "not visible through the Kubernetes API".to_owned(),
                 distribution: None,
                 runs: Runs::Nowhere,
                 pods: Vec::new(),

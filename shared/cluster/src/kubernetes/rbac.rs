@@ -58,7 +58,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::Api,
         Role {
             name: "kubectl-etcd-api",
-            what: "--via api: nodes and pods tell where etcd is; it is asked straight, with certificates given",
+            what: "--via api: finds etcd through the API and connects directly with your certificates.",
             cluster: NODES,
             namespace: VIEW,
         },
@@ -67,7 +67,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiPortforward,
         Role {
             name: "kubectl-etcd-api-portforward",
-            what: "--via api-portforward: the same through the API server, with certificates given",
+            what: "--via api-portforward: connects through the API server with your certificates.",
             cluster: NODES,
             namespace: FORWARD,
         },
@@ -76,8 +76,8 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiExec,
         Role {
             name: "kubectl-etcd-api-exec",
-            what: "--via api-exec: the etcd pods' own etcdctl, or their certificates; whoever may exec \
-                   into etcd's pods may read every Secret of the cluster",
+            what: "--via api-exec: runs etcdctl in the etcd pods. Anyone who can exec \
+                   into those pods can read every Secret in the cluster.",
             cluster: NODES,
             namespace: EXEC,
         },
@@ -86,8 +86,8 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiHelper,
         Role {
             name: "kubectl-etcd-api-helper",
-            what: "--via api-helper and kubectl etcd-replace: a privileged pod on the node; whoever \
-                   may make one is root on every node",
+            what: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
+                   can create one has root access to every node.",
             cluster: NODES,
             namespace: HELPER,
         },
@@ -112,7 +112,7 @@ pub fn cluster_roles(only: Option<Via>) -> String {
         let name = format!("{}-pods", role.name);
         let _ = write!(
             text,
-            "---\n# The rest of it. Bind it in the namespace of the etcd pods alone (openshift-etcd on \
+            "---\n# Bind this part only in the namespace of the etcd pods (openshift-etcd on \
              OpenShift):\n#   kubectl \
              create rolebinding {name} -n kube-system --clusterrole={name} --user=NAME\n"
         );

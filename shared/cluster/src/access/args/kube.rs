@@ -40,6 +40,9 @@ pub struct KubeArgs {
     /// Accept any certificate of the API server (not of etcd)
     #[arg(long)]
     pub kube_insecure_skip_tls_verify: bool,
+    /// Set when this context is one of many in the same run.
+    #[arg(skip)]
+    pub fleet: Option<crate::kubernetes::Fleet>,
 }
 
 impl KubeArgs {

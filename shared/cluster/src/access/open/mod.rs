@@ -381,6 +381,7 @@ impl Opener {
         };
         let (why, late) = match told {
             Some(Ok(told)) => return Ok(Nodes::Told(Box::new(told))),
+            Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
             None => (
                 format!(

@@ -16,6 +16,7 @@ pub fn selection(settings: &Settings) -> Selection {
     let request_timeout = kube.request_timeout.unwrap_or(REQUEST_TIMEOUT);
     Selection {
         kubeconfig: kube.kubeconfig.clone(),
+        fleet: kube.fleet.clone(),
         context: kube.context.clone(),
         cluster: kube.kube_cluster.clone(),
         user: kube.kube_user.clone(),

@@ -18,4 +18,5 @@ pub(super) use nodes::to_timestamp;
 pub use nodes::{host_addresses, node_facts};
 pub use objects::ApiObjects;
 pub use pod::{EtcdPod, etcd_pod};
+pub(super) use source::none::managed_by;
 pub use sources::{Discovery, SOURCES, discover};

@@ -26,12 +26,12 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     let stacked = servers.iter().all(|server| own.contains(&server.host));
     let (what, runs) = if stacked {
         (
-            "services of the control-plane nodes, by the API server's --etcd-servers",
+            "a service on the control plane nodes, according to the API server's --etcd-servers",
             Runs::Nodes,
         )
     } else {
         (
-            "an external etcd, by the API server's --etcd-servers",
+            "an external etcd, according to the API server's --etcd-servers",
             Runs::External,
         )
     };
@@ -39,7 +39,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     found.endpoints = servers;
     Some(match events_servers(objects) {
         Some(urls) => found.noted(format!(
-            "the API server keeps events in a second etcd: name it with `--endpoints {urls}` to look at it"
+            "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
         )),
         None => found,
     })

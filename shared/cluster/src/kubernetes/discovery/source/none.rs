@@ -28,6 +28,18 @@ enum Mark {
     Label(&'static str),
 }
 
+/// The cloud provider that runs this cluster's control plane, if there is one.
+pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
+    let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
+        Mark::Version(part) => objects.any_kubelet(part),
+        Mark::Label(label) => objects
+            .nodes
+            .iter()
+            .any(|node| node_label(node, label).is_some()),
+    })?;
+    control_plane(objects).is_empty().then_some(provider)
+}
+
 /// What is left: why there is none to see, as far as the objects tell it; else the control plane's
 /// nodes on etcd's usual port.
 pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
@@ -39,24 +51,15 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     };
     if objects.of_one_namespace {
         return nowhere(
-            "in no pod of that namespace".to_owned(),
-            "the namespace that was named has no pod that runs etcd".to_owned(),
+            "not in that namespace".to_owned(),
+            "no pod in the specified namespace runs etcd".to_owned(),
         );
     }
-    for (mark, provider) in MANAGED {
-        let found = match mark {
-            Mark::Version(part) => objects.any_kubelet(part),
-            Mark::Label(label) => has_label(label),
-        };
-        if found && control_plane(objects).is_empty() {
-            return nowhere(
-                format!("kept by {provider}"),
-                format!(
-                    "this cluster is managed by {provider}, which keeps etcd out of sight: there \
-                     is nothing to check or to replace from here"
-                ),
-            );
-        }
+    if let Some(provider) = managed_by(objects) {
+        return nowhere(
+            format!("managed by {provider}"),
+            format!("this cluster is managed by {provider}, which does not give access to etcd"),
+        );
     }
     if has_label("microk8s.io/cluster") {
         return nowhere(
@@ -76,8 +79,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if objects.any_kubelet("+k0s") && control_plane(objects).is_empty() {
         return nowhere(
             "on k0s controllers".to_owned(),
-            "this is k0s, whose controllers run etcd and are no nodes: run this tool on a \
-             controller, or name the members with `--endpoints`"
+            "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
+             controller, or specify the members with `--endpoints`"
                 .to_owned(),
         );
     }
@@ -85,17 +88,17 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if nodes.is_empty() {
         let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet).collect();
         let note = if kubelets.is_empty() {
-            "the cluster has no nodes that could carry etcd".to_owned()
+            "the cluster has no nodes that could run etcd".to_owned()
         } else {
-            "no node of this cluster carries etcd or a control plane: it is managed (its provider \
-             keeps etcd out of sight), or its datastore is not etcd (k3s with sqlite, MicroK8s \
+            "no node runs etcd or the control plane: either a provider manages \
+             the cluster, or its datastore is not etcd (k3s with sqlite, MicroK8s \
              with dqlite)"
                 .to_owned()
         };
-        return nowhere("nowhere to be seen".to_owned(), note);
+        return nowhere("not visible through the Kubernetes API".to_owned(), note);
     }
     let mut found = Discovered::without_pods(
-        "perhaps services of the control-plane nodes: no object says so",
+        "assumed to be a service on the control plane nodes",
         Runs::Nodes,
     );
     found.endpoints = endpoints_on(&nodes);

@@ -16,7 +16,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     let mut found = Discovered::without_pods("a service of the Talos machines", Runs::Nodes);
     found.endpoints = endpoints_on(&control_plane(objects));
     Some(found.noted(
-        "Talos keeps etcd's certificates on its machines: `talosctl etcd status` asks them itself, \
+        "Talos keeps etcd's certificates on its machines: `talosctl etcd status` checks etcd there, \
          and `talosctl etcd members` lists them",
     ))
 }
