@@ -10,10 +10,10 @@ use cli::output::{Printer, PrinterArgs};
 use crate::commands::{self, Command as Subcommand};
 use crate::{completion, exit};
 
-/// Say whether etcd is healthy, why not, and what to do
+/// Check the health of an etcd cluster and show how to fix its problems
 ///
-/// Finds the members wherever they run (Docker engines, static pods, this machine, endpoints
-/// given), asks every one of them at once, and gives one verdict with its findings, worst first.
+/// Finds the members through Kubernetes, on the nodes or at the given endpoints, and queries them in
+/// parallel. Prints a verdict and the findings, most severe first. It does not modify etcd.
 #[derive(Parser)]
 #[command(
     name = "kubectl-etcd_health",
@@ -40,18 +40,20 @@ pub const NAMES: Names = PLUGINS[0];
 
 const EXAMPLES: &str = "\
 Examples:
-  # The cluster of the current context
+  # Check the cluster of the current context
   kubectl etcd-health
-  # RKE1 or kubespray on Docker: read the nodes' engines over ssh
+  # Check every cluster in the kubeconfig
+  kubectl etcd-health --all-contexts
+  # Check etcd in Docker (RKE1, kubespray) through each node's Docker engine
   kubectl etcd-health --context prod --docker-host ssh://root@{address}
-  # etcd itself, as etcdctl reaches it
+  # Connect to etcd directly, with the same flags as etcdctl
   kubectl etcd-health --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert c.pem --key k.pem
-  # What does this log say?
+  # Diagnose a log
   docker logs etcd 2>&1 | kubectl etcd-health logs -
 
 Exit codes:
-  0 healthy, 1 could not tell, 2 usage, 3 warning, 4 degraded, 5 quorum lost
-  (logs, db: 0 sound, 1 unreadable, 2 usage, 3 warning, 4 damaged)";
+  0 healthy, 1 unknown, 2 usage error, 3 warning, 4 degraded, 5 quorum lost
+  (logs, db: 0 no problems, 1 unreadable, 2 usage error, 3 warning, 4 damaged)";
 
 /// The command tree, as kubectl's plugin.
 pub fn command() -> Command {

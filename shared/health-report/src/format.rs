@@ -7,26 +7,28 @@ use super::component_status::{component_status_list, component_status_table};
 use super::json::{pretty_json, to_json};
 use super::plain::plain;
 use super::text::text;
-use super::wrap::Room;
+use super::{ContextReport, Outcome, metrics};
 
 /// `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// A table and the findings, for people
+    /// The members and the findings
     #[default]
     Table,
-    /// The table with more columns
+    /// More columns, all evidence and informational findings
     Wide,
-    /// Everything as JSON
+    /// The full report as JSON
     Json,
-    /// Everything as YAML
+    /// The full report as YAML
     Yaml,
-    /// The members' names only
+    /// Metrics for node_exporter's textfile collector
+    Prometheus,
+    /// Only the member names
     Name,
-    /// As `kubectl get componentstatus` prints it, under the members' names
+    /// The format of `kubectl get componentstatus`, with member names
     #[value(name = "componentstatus", alias = "cs")]
     ComponentStatus,
-    /// As `kubectl get componentstatus -o json` prints it
+    /// The format of `kubectl get componentstatus -o json`
     #[value(name = "componentstatus-json")]
     ComponentStatusJson,
 }
@@ -42,16 +44,30 @@ pub struct ReportOptions {
     pub columns: Option<usize>,
     /// Sentences instead of columns.
     pub plain: bool,
+    /// Show all evidence in full, as `-o wide` does.
+    pub all_evidence: bool,
+}
+
+impl ReportOptions {
+    pub(crate) fn is_wide(self) -> bool {
+        self.format == OutputFormat::Wide
+    }
+
+    /// How many lines of evidence a finding shows, if there is a limit.
+    pub(crate) fn evidence_limit(self) -> Option<usize> {
+        (!self.all_evidence && !self.is_wide()).then_some(3)
+    }
 }
 
 /// The assessment in the form asked for.
 pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
-    let room = Room::of(options.columns);
     match options.format {
-        OutputFormat::Table if options.plain => plain(assessment, false, !options.no_headers),
-        OutputFormat::Wide if options.plain => plain(assessment, true, !options.no_headers),
-        OutputFormat::Table => text(assessment, false, !options.no_headers, room),
-        OutputFormat::Wide => text(assessment, true, !options.no_headers, room),
+        OutputFormat::Table | OutputFormat::Wide if options.plain => plain(assessment, options),
+        OutputFormat::Table | OutputFormat::Wide => text(assessment, options),
+        OutputFormat::Prometheus => {
+            let outcome = Outcome::Assessed(Box::new(assessment.clone()));
+            metrics::encode(&[ContextReport::new(String::new(), String::new(), outcome)])
+        }
         OutputFormat::Json => {
             let json = to_json(assessment);
             serde_json::to_string_pretty(&json).unwrap_or_default() + "\n"

@@ -12,14 +12,19 @@ pub fn pretty_json<T: serde::Serialize>(value: &T) -> String {
 /// The whole assessment as JSON (docs/reference/json.md); the logs' lines are left out, the evidence has
 /// those that matter. Of the processes' settings the passwords are left out.
 pub fn to_json(assessment: &Assessment) -> Value {
-    let mut slim = assessment.clone();
+    // Only maps with non-text keys cannot be written, and there are none.
+    serde_json::to_value(redacted(assessment.clone())).unwrap_or(Value::Null)
+}
+
+/// The assessment without log lines and passwords.
+pub(crate) fn redacted(mut slim: Assessment) -> Assessment {
     for member in &mut slim.observation.members {
         let Some(process) = &mut member.process else {
             continue;
         };
         hide_secrets(&mut process.config);
         if let Probe::Answered { value, .. } = &mut process.log {
-            value.lines.clear();
+            value.lines = Vec::new();
         }
     }
     for folder in &mut slim.observation.manifest_folders {
@@ -29,8 +34,7 @@ pub fn to_json(assessment: &Assessment) -> Value {
             .filter_map(|file| file.config.as_mut());
         configs.for_each(hide_secrets);
     }
-    // Only maps with non-text keys cannot be written, and there are none.
-    serde_json::to_value(&slim).unwrap_or(Value::Null)
+    slim
 }
 
 /// A process is observed with its whole environment's `ETCD_*`: what is secret in it goes no further.

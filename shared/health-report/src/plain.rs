@@ -5,12 +5,13 @@ use std::fmt::Write as _;
 use cli::invocation::in_own_words;
 use diagnosis::model::{Assessment, Finding};
 
-use super::columns;
 use super::text::{notes, reached};
+use super::{ReportOptions, columns};
 
 /// The report for a screen reader (`--plain`): one sentence a fact, each understood without the
 /// place where it stands.
-pub fn plain(assessment: &Assessment, wide: bool, headers: bool) -> String {
+pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
+    let (wide, headers) = (options.is_wide(), !options.no_headers);
     let mut out = String::new();
     if headers {
         let _ = writeln!(
@@ -18,7 +19,7 @@ pub fn plain(assessment: &Assessment, wide: bool, headers: bool) -> String {
             "Verdict: {}. {}.",
             assessment.verdict, assessment.summary
         );
-        let _ = writeln!(out, "Seen: {}.", reached(assessment));
+        let _ = writeln!(out, "Checked: {}.", reached(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
         }
@@ -47,18 +48,22 @@ pub fn plain(assessment: &Assessment, wide: bool, headers: bool) -> String {
         let _ = writeln!(out, "Findings: {count}.");
     }
     for (number, finding) in assessment.findings.iter().enumerate() {
-        one(&mut out, number + 1, count, finding);
+        one(&mut out, number + 1, count, finding, options);
     }
     out
 }
 
-fn one(out: &mut String, number: usize, count: usize, finding: &Finding) {
+fn one(out: &mut String, number: usize, count: usize, finding: &Finding, options: ReportOptions) {
     let _ = writeln!(
         out,
         "Finding {number} of {count}, {}, {}: {}. Id {}.",
         finding.severity, finding.subject, finding.title, finding.id
     );
-    for evidence in &finding.evidence {
+    for evidence in finding
+        .evidence
+        .iter()
+        .take(options.evidence_limit().unwrap_or(usize::MAX))
+    {
         let text = evidence.text.trim_end();
         let _ = writeln!(out, "Evidence, from {}: {text}", evidence.source);
     }
@@ -69,10 +74,10 @@ fn one(out: &mut String, number: usize, count: usize, finding: &Finding) {
     for command in &finding.remedy.commands {
         let _ = writeln!(out, "Command: {}", in_own_words(command));
     }
-    if !finding.echoes.is_empty() {
-        let _ = writeln!(out, "Comes with it: {}.", finding.echoes.join(", "));
+    if options.is_wide() && !finding.echoes.is_empty() {
+        let _ = writeln!(out, "Related findings: {}.", finding.echoes.join(", "));
     }
-    if !finding.reference.is_empty() {
+    if options.is_wide() && !finding.reference.is_empty() {
         let _ = writeln!(out, "Reference: {}", finding.reference);
     }
 }

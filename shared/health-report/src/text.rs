@@ -1,20 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use cli::invocation::in_own_words;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Finding, ListSource, Severity, Verdict};
 
-use super::columns;
 use super::table::table;
-use super::wrap::Room;
+use super::wrap::{Room, one_line};
+use super::{ReportOptions, columns};
 
-/// Columns of text before what a finding's lines say.
-const LABELLED: usize = 12;
+/// What precedes a line of evidence.
+const GUTTER: &str = "   | ";
 
 /// The report for a person: the verdict first, then the members, then what is wrong, worst first.
-pub fn text(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> String {
+pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
+    let (wide, headers) = (options.is_wide(), !options.no_headers);
+    let room = Room::of(options.columns);
     let mut out = String::new();
     if headers {
         out.push_str(&head(assessment, room));
@@ -26,19 +29,35 @@ pub fn text(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> S
         .findings
         .iter()
         .partition(|finding| wide || finding.severity > Severity::Info);
-    for (number, finding) in notable.into_iter().enumerate() {
+    for (index, finding) in notable.iter().enumerate() {
         out.push('\n');
-        out.push_str(&one(number + 1, finding, room));
+        out.push_str(&title(index + 1, finding, room));
+        out.push_str(&body(finding, options));
     }
+    let Some(top) = assessment.findings.first() else {
+        return out;
+    };
+    out.push('\n');
     if !minor.is_empty() {
-        out.push_str("\nworth knowing (`-o wide` tells more):\n");
+        let ids: BTreeSet<_> = minor.iter().map(|finding| finding.id.as_str()).collect();
+        dim(
+            &mut out,
+            &format!("Informational findings: {}", Vec::from_iter(ids).join(", ")),
+            room,
+        );
     }
-    for finding in minor {
-        let text = format!("{}: {}  [{}]", finding.subject, finding.title, finding.id);
-        for line in room.lines(&text, 3) {
-            let _ = writeln!(out, "   {line}");
-        }
-    }
+    let more = if wide {
+        ""
+    } else {
+        "For all details, add `-o wide`. "
+    };
+    dim(
+        &mut out,
+        &format!("{more}For background on a finding, run:"),
+        room,
+    );
+    let explain = format!("  kubectl etcd-health explain {}", top.id);
+    let _ = writeln!(out, "{}", Style::Dim.paint(in_own_words(&explain)));
     out
 }
 
@@ -68,13 +87,17 @@ fn members(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> St
     }
 }
 
-fn head(assessment: &Assessment, room: Room) -> String {
-    let verdict = assessment.verdict;
-    let style = match verdict {
+pub(super) fn verdict_style(verdict: Verdict) -> Style {
+    match verdict {
         Verdict::Healthy => Style::Good,
         Verdict::Warning | Verdict::Unknown => Style::Warning,
         Verdict::Degraded | Verdict::QuorumLost => Style::Bad,
-    };
+    }
+}
+
+fn head(assessment: &Assessment, room: Room) -> String {
+    let verdict = assessment.verdict;
+    let style = verdict_style(verdict);
     let word = verdict.to_string().to_uppercase();
     let beside = word.chars().count() + 2;
     let summary = room.lines(&assessment.summary, beside);
@@ -105,9 +128,9 @@ pub(super) fn reached(assessment: &Assessment) -> String {
             .map(|c| format!(" of context {c}"))
             .unwrap_or_default();
         facts.push(match &kubernetes.reachable {
-            Some(Ok(())) => format!("API server{context} answers"),
-            Some(Err(_)) => format!("API server {} does not answer", kubernetes.server),
-            None => format!("API server {} not asked", kubernetes.server),
+            Some(Ok(())) => format!("API server{context} is reachable"),
+            Some(Err(_)) => format!("API server {} is unreachable", kubernetes.server),
+            None => format!("API server {} was not contacted", kubernetes.server),
         });
     }
     facts.join(", ")
@@ -119,15 +142,16 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
     let list = match &seen.list_source {
         ListSource::Linearizable { .. } => None,
         ListSource::Serializable { member } => Some(format!(
-            "the member list is {member}'s own, without quorum: it may be old"
+            "the member list was read from {member} without quorum and may be out of date"
         )),
         ListSource::Configuration => Some(
-            "the members are those of the containers' own flags: no member told a list".to_owned(),
+            "no member returned a member list, so this one is taken from etcd's flags".to_owned(),
         ),
-        ListSource::Cache => {
-            Some("the members are those that an earlier run saw: no member told a list".to_owned())
-        }
-        ListSource::None => Some("no member list could be had".to_owned()),
+        ListSource::Cache => Some(
+            "no member returned a member list, so this one is cached from an earlier check"
+                .to_owned(),
+        ),
+        ListSource::None => Some("no member list is available".to_owned()),
     };
     list.into_iter().chain(seen.access.notes.iter().cloned())
 }
@@ -140,7 +164,7 @@ fn dim(out: &mut String, text: &str, room: Room) {
     }
 }
 
-fn one(number: usize, finding: &Finding, room: Room) -> String {
+fn title(number: usize, finding: &Finding, room: Room) -> String {
     let style = match finding.severity {
         Severity::Critical | Severity::Degraded => Style::Bad,
         Severity::Warning => Style::Warning,
@@ -151,7 +175,7 @@ fn one(number: usize, finding: &Finding, room: Room) -> String {
     let id = &finding.id;
     let whole = format!("{number}. {severity}  {title}  [{id}]");
     let severity = style.paint(severity);
-    let mut out = if room.takes(whole.chars().count()) {
+    if room.takes(whole.chars().count()) {
         format!(
             "{number}. {severity}  {}  [{id}]\n",
             Style::Heading.paint(title)
@@ -162,40 +186,42 @@ fn one(number: usize, finding: &Finding, room: Room) -> String {
             let _ = writeln!(out, "   {}", Style::Heading.paint(line));
         }
         out
-    };
-    for evidence in &finding.evidence {
-        line(
-            &mut out,
-            "seen",
-            &format!("{} ({})", evidence.text.trim_end(), evidence.source),
-            room,
-        );
     }
-    line(&mut out, "why", &finding.cause, room);
-    line(&mut out, "do", &in_own_words(&finding.remedy.text), room);
+}
+
+fn body(finding: &Finding, options: ReportOptions) -> String {
+    let room = Room::of(options.columns);
+    let mut out = String::new();
+    labelled(&mut out, "cause", &finding.cause, room);
+    let limit = options.evidence_limit();
+    for evidence in finding.evidence.iter().take(limit.unwrap_or(usize::MAX)) {
+        let text = one_line(&format!("{}: {}", evidence.source, evidence.text));
+        let lines = match limit {
+            None => room.lines(&text, GUTTER.len()),
+            Some(_) if room.takes(GUTTER.len() + text.chars().count()) => vec![text],
+            // The message matters more than its source.
+            Some(_) => vec![room.shortened(&one_line(&evidence.text), GUTTER.len())],
+        };
+        for line in lines {
+            let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
+        }
+    }
+    labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
     for command in &finding.remedy.commands {
-        // A command is copied: it stays on one line.
-        let whole = Room::default();
-        line(&mut out, "", &format!("$ {}", in_own_words(command)), whole);
+        // Never wrapped, so that it can be copied.
+        let _ = writeln!(out, "   $ {}", Style::Heading.paint(in_own_words(command)));
     }
-    if !finding.echoes.is_empty() {
-        line(&mut out, "with it", &finding.echoes.join(", "), room);
-    }
-    if !finding.reference.is_empty() {
-        line(&mut out, "read", &finding.reference, room);
+    if options.is_wide() {
+        labelled(&mut out, "related", &finding.echoes.join(", "), room);
+        labelled(&mut out, "see also", &finding.reference, room);
     }
     out
 }
 
-fn line(out: &mut String, label: &str, text: &str, room: Room) {
-    if text.is_empty() {
-        return;
-    }
-    let mut lines = room.lines(text, LABELLED).into_iter();
-    if let Some(first) = lines.next() {
-        let _ = writeln!(out, "   {label:<8} {first}");
-    }
-    for more in lines {
-        let _ = writeln!(out, "   {:<8} {more}", "");
+fn labelled(out: &mut String, label: &str, text: &str, room: Room) {
+    let mut prefix = format!("   {label}: ");
+    let width = prefix.len();
+    for line in room.lines(text, width) {
+        let _ = writeln!(out, "{:width$}{line}", std::mem::take(&mut prefix));
     }
 }

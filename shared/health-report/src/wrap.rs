@@ -26,11 +26,33 @@ impl Room {
         };
         text.lines().flat_map(|line| broken(line, room)).collect()
     }
+
+    /// The text as one line that fits beside the indentation. The middle is cut, because an error
+    /// message usually ends with its cause.
+    pub fn shortened(self, text: &str, indentation: usize) -> String {
+        let chars: Vec<char> = text.chars().collect();
+        let room = self.0.map(|room| room.saturating_sub(indentation));
+        let Some(room) = room.filter(|room| *room < chars.len()) else {
+            return text.to_owned();
+        };
+        let half = room.saturating_sub(1) / 2;
+        chars[..half]
+            .iter()
+            .chain(&['…'])
+            .chain(&chars[chars.len() - half..])
+            .collect()
+    }
+}
+
+/// The text without line breaks or other control characters.
+pub fn one_line(text: &str) -> String {
+    text.trim_end().replace(char::is_control, " ")
 }
 
 fn broken(line: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut current = String::new();
+    let hanging = if line.starts_with("- ") { "  " } else { "" };
     for word in line.split(' ') {
         let wide = current.chars().count() + 1 + word.chars().count();
         if current.is_empty() {
@@ -39,7 +61,7 @@ fn broken(line: &str, room: usize) -> Vec<String> {
             current.push(' ');
             current.push_str(word);
         } else {
-            lines.push(std::mem::replace(&mut current, word.to_owned()));
+            lines.push(std::mem::replace(&mut current, format!("{hanging}{word}")));
         }
     }
     lines.push(current);
@@ -64,6 +86,20 @@ mod tests {
             ]
         );
         assert_eq!(room.lines("one\ntwo", 0), ["one", "two"]);
+    }
+
+    #[test]
+    fn a_long_line_keeps_both_ends_and_a_list_item_stays_indented() {
+        let room = Room::of(Some(40));
+        assert_eq!(
+            room.shortened("öffnen: a/long/path: denied", 27),
+            "öffnen…denied"
+        );
+        assert_eq!(room.shortened("just fits", 31), "just fits");
+        assert_eq!(
+            room.lines("- restart it now", 30),
+            ["- restart", "  it now"]
+        );
     }
 
     #[test]

@@ -103,7 +103,7 @@ impl Programs {
         self.profile == "release"
     }
 
-    fn health(&self) -> Result<PathBuf, ShownError> {
+    pub(super) fn health(&self) -> Result<PathBuf, ShownError> {
         let program = self.folder.join("kubectl-etcd_health");
         if program.is_file() {
             return Ok(program);

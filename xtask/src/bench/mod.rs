@@ -5,6 +5,7 @@
 mod by_hand;
 mod db;
 mod filler;
+mod fleet;
 mod health;
 mod inspect;
 mod replace;
@@ -26,6 +27,8 @@ pub enum Bench {
     Health(health::BenchHealth),
     /// `kubectl etcd-replace node` beside the same steps as etcdctl's and docker's commands
     Replace(replace::BenchReplace),
+    /// `kubectl etcd-health --all-contexts` beside a shell loop over single checks
+    Fleet,
     /// One check, for `bench db` itself
     #[command(hide = true)]
     DbOnce(db::BenchDbOnce),
@@ -39,6 +42,7 @@ impl Bench {
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
             Self::Replace(replace) => replace.run(printer),
+            Self::Fleet => fleet::run(printer),
             Self::DbOnce(once) => once.run(printer),
         }
     }

@@ -7,15 +7,18 @@ use clap::ValueEnum;
 use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::{AccessArgs, ViaArg};
-use cluster::access::{TopologyCache, open, parse_duration, settings, with_password};
-use cluster::kubernetes::cluster_roles;
+use cluster::access::{
+    Environment, TopologyCache, follows_context, open, parse_duration, settings, with_password,
+};
 use cluster::kubernetes::helper_pod::remove_all;
+use cluster::kubernetes::{Selection, cluster_roles, current_context};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::model::{Assessment, Verdict, Via};
 use diagnosis::rules::assess;
-use health_report::{OutputFormat, ReportOptions, render};
+use health_report::{ContextReport, FleetReport, OutputFormat, ReportOptions, render};
 
+use super::fleet::{self, FleetArgs};
 use super::watch;
 use crate::exit;
 
@@ -32,10 +35,10 @@ pub struct CheckArgs {
         help_heading = "Output"
     )]
     pub output: OutputFormat,
-    /// Leave out the headers and the summary
+    /// Omit the headers and the summary
     #[arg(long, help_heading = "Output")]
     pub no_headers: bool,
-    /// Repeat every SECONDS and mark what changed
+    /// Repeat the check every SECONDS and show what changed
     #[arg(
         long,
         value_name = "SECONDS",
@@ -46,7 +49,7 @@ pub struct CheckArgs {
         help_heading = "Output"
     )]
     pub watch: Option<u64>,
-    /// Exit with 0 for verdicts better than LEVEL
+    /// Exit with 0 if the verdict is better than LEVEL; an unknown verdict always exits with 1
     #[arg(
         long,
         value_enum,
@@ -55,15 +58,14 @@ pub struct CheckArgs {
         help_heading = "Output"
     )]
     pub fail_on: FailOn,
-    /// Take two samples of the metrics this far apart, to tell present rates
+    /// Sample etcd's metrics twice, this far apart, to measure current rates
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = "Output")]
     pub sample: Option<Duration>,
-    /// Print the ClusterRoles that the ways through the API need (with --via: only that way's) and
-    /// check nothing
+    /// Print the ClusterRoles for each access method, or for the one given with --via, and exit
     #[arg(long, help_heading = "Access")]
     pub rbac: bool,
-    /// Copy the database of a member that died of it through its node's Docker engine, to say what is
-    /// broken; up to MIB (default 256)
+    /// Copy a crashed member's database from its node and check it for corruption, if it is no
+    /// larger than MIB (default 256)
     #[arg(
         long,
         value_name = "MIB",
@@ -73,6 +75,9 @@ pub struct CheckArgs {
         help_heading = "Access"
     )]
     pub read_db: Option<u32>,
+    /// Which contexts to check
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// How to reach etcd
     #[command(flatten)]
     pub access: AccessArgs,
@@ -81,12 +86,12 @@ pub struct CheckArgs {
 /// `--fail-on`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum FailOn {
-    /// Anything that needs a look
+    /// Any finding that needs attention
     #[default]
     Warning,
-    /// A broken member
+    /// A member is unhealthy
     Degraded,
-    /// No quorum
+    /// The cluster has lost quorum
     QuorumLost,
 }
 
@@ -95,25 +100,29 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     if args.rbac {
         let roles = cluster_roles(args.access.via().map(Via::from));
         if roles.is_empty() {
-            return Err(ShownError::usage("this way needs no right in Kubernetes")
-                .hinted("the ways that do are `--via api`, `api-portforward`, `api-exec` and `api-helper`"));
+            return Err(ShownError::usage("this access method needs no Kubernetes permissions")
+                .hinted("`--rbac` applies to `--via api`, `api-portforward`, `api-exec` and `api-helper`"));
         }
         printer.exact(&roles);
         return Ok(exit::HEALTHY);
+    }
+    net::install_crypto();
+    if args.fleet.is_requested() {
+        return fleet::run(args, printer);
+    }
+    if args.watch.is_some() && args.output == OutputFormat::Prometheus {
+        return Err(
+            ShownError::usage("`-o prometheus` cannot be used with `--watch`").hinted(
+                "run the check from cron or a systemd timer, and write each result to a file",
+            ),
+        );
     }
     // Before anything is drawn, and once for all rounds of a watch.
     let args = &CheckArgs {
         access: with_password(&args.access)?,
         ..args.clone()
     };
-    net::install_crypto();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| {
-            ShownError::failed("no asynchronous runtime could be started").caused_by(error)
-        })?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         let work = async {
             match args.watch {
                 Some(seconds) => watch::run(args, Duration::from_secs(seconds), printer).await,
@@ -122,22 +131,57 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         };
         let done = tokio::select! {
             done = work => done,
-            () = interrupted(args) => Err(ShownError::new(Kind::Interrupted, "stopped by Ctrl-C")),
+            () = interrupted(args) => Err(ShownError::new(Kind::Interrupted, "interrupted")),
         };
-        for (object, error) in remove_all().await {
-            printer.warning(&format!("{object} could not be removed: {error}"));
-        }
+        remove_helper_pods(printer).await;
         done
     })
 }
 
+/// A runtime on the current thread.
+pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
+}
+
+/// Removes the helper pods that the current thread created.
+pub async fn remove_helper_pods(printer: Printer) {
+    for (object, error) in remove_all().await {
+        printer.warning(&format!("{object} could not be removed: {error}"));
+    }
+}
+
 async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
-    let spinner = printer.progress("asking every member", None);
+    let spinner = printer.progress("checking the members", None);
     let result = once(args, true).await;
     spinner.finish_and_clear();
-    let assessment = result?;
-    printer.data(&render(&assessment, report_options(args, printer)));
-    Ok(exit_code(&assessment, args.fail_on))
+    let options = report_options(args, printer);
+    if args.output == OutputFormat::Prometheus {
+        // Also after an error: monitoring has to learn that the verdict is unknown.
+        let report = ContextReport::new(
+            context_name(&args.access),
+            String::new(),
+            fleet::outcome(result.clone()),
+        );
+        printer.data(&FleetReport::new(vec![report]).render(options));
+    } else if let Ok(assessment) = &result {
+        printer.data(&render(assessment, options));
+    }
+    Ok(exit_code(result?.verdict, args.fail_on))
+}
+
+/// The context that was checked. It is empty if the cluster was selected without one.
+fn context_name(access: &AccessArgs) -> String {
+    let selection = Selection {
+        kubeconfig: access.kube.kubeconfig.clone(),
+        ..Selection::default()
+    };
+    let current = || Some(current_context(&selection).ok()??.name);
+    let name = access.kube.context.clone().or_else(current);
+    name.filter(|_| follows_context(access, &Environment::from_process()))
+        .unwrap_or_default()
 }
 
 /// A wish to stop, where it must not simply kill: a helper pod has to be removed. A watch listens itself.
@@ -187,19 +231,20 @@ pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
         no_headers: args.no_headers,
         columns: printer.stdout_columns(),
         plain: printer.is_plain(),
+        all_evidence: args.read_db.is_some(),
     }
 }
 
 /// The exit code of a verdict, with the bar where `--fail-on` puts it. "Could not tell" is never
 /// taken for healthy.
-pub fn exit_code(assessment: &Assessment, fail_on: FailOn) -> u8 {
+pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
     let bar = match fail_on {
         FailOn::Warning => exit::WARNING,
         FailOn::Degraded => exit::DEGRADED,
         FailOn::QuorumLost => exit::QUORUM_LOST,
     };
-    let code = exit::of_verdict(assessment.verdict);
-    if assessment.verdict != Verdict::Unknown && code < bar {
+    let code = exit::of_verdict(verdict);
+    if verdict != Verdict::Unknown && code < bar {
         exit::HEALTHY
     } else {
         code

@@ -11,13 +11,13 @@ use crate::{NAMES, exit};
 /// The subcommands.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Diagnose a saved log; no cluster needed
+    /// Diagnose a saved etcd log offline
     Logs(logs::LogsArgs),
-    /// Check a database, snapshot or data directory offline; no cluster needed
+    /// Check a database, snapshot or data directory offline
     Db(db::DbArgs),
-    /// Explain a finding or a log signature
+    /// Explain a finding, a log signature or a refusal
     Explain(explain::ExplainArgs),
-    /// Print the completion script of a shell, or install the helper that kubectl asks
+    /// Print a shell completion script, or install completion for kubectl
     #[command(subcommand)]
     Completion(CompletionCommand),
 }

@@ -8,16 +8,16 @@ use crate::exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  # What a finding means, what causes it and what cures it
+  # Show what a finding means, what causes it and how to fix it
   kubectl etcd-health explain db-multiref
-  # Every id there is
+  # List all ids
   kubectl etcd-health explain --list";
 
 /// Arguments of `explain`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExplainArgs {
-    /// Id of a finding or log signature, such as db-multiref
+    /// Id of a finding, log signature or refusal, such as db-multiref
     #[arg(value_name = "ID", required_unless_present = "list")]
     pub id: Option<String>,
     /// List every id

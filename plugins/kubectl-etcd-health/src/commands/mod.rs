@@ -6,6 +6,7 @@ pub mod check;
 pub mod db;
 mod dispatch;
 pub mod explain;
+mod fleet;
 pub mod logs;
 pub mod watch;
 

@@ -25,7 +25,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
             let result = once(args, false).await;
             let text = match &result {
                 Ok(assessment) => {
-                    code = exit_code(assessment, args.fail_on);
+                    code = exit_code(assessment.verdict, args.fail_on);
                     let now = facts(assessment);
                     let text = render(assessment, report_options(args, printer));
                     let changes = before.as_ref().map(|before| changes(before, &now));

@@ -1,0 +1,294 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `--all-contexts` and `--contexts`: checks many clusters in one run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::error::{Kind, ShownError};
+use cli::output::Printer;
+use cli::system::{forbid_prompts, stopped};
+use cluster::access::args::KubeArgs;
+use cluster::access::{ContextFile, Environment, follows_context, parse_duration};
+use cluster::kubernetes::{Fleet, KubeError};
+use diagnosis::model::Assessment;
+use futures_util::{StreamExt as _, stream};
+use health_report::{ContextReport, FleetReport, Outcome, OutputFormat};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+use wildmatch::WildMatch;
+
+use super::check::{CheckArgs, exit_code, once, remove_helper_pods, report_options, runtime};
+use crate::exit;
+
+/// How long a cancelled check may take to remove its helper pod and end its child processes.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Arguments that select many contexts.
+#[derive(Clone, Debug, clap::Args)]
+#[command(
+    next_help_heading = "Multiple clusters",
+    group = clap::ArgGroup::new("fleet")
+        .conflicts_with_all(["context", "kube_cluster", "user", "password", "watch", "rbac"])
+)]
+pub struct FleetArgs {
+    /// Check every context in the kubeconfig and print one row for each
+    #[arg(long, group = "fleet")]
+    all_contexts: bool,
+    /// Check the contexts that match GLOB, such as 'prod-*'; '!GLOB' excludes (can be repeated)
+    #[arg(long, value_name = "GLOB", group = "fleet")]
+    contexts: Vec<String>,
+    /// Number of contexts to check at the same time
+    #[arg(long, value_name = "N", default_value_t = 32, requires = "fleet",
+        value_parser = clap::value_parser!(u16).range(1..=256))]
+    concurrency: u16,
+    /// Time allowed for one context, after which its verdict is unknown
+    #[arg(long, value_name = "DURATION", default_value = "60s", requires = "fleet", value_parser = parse_duration)]
+    context_timeout: Duration,
+}
+
+impl FleetArgs {
+    /// Whether the user asked for more than the current context.
+    pub fn is_requested(&self) -> bool {
+        self.all_contexts || !self.contexts.is_empty()
+    }
+}
+
+/// Checks the selected contexts and prints the report.
+pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
+    validate(args)?;
+    let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;
+    let known = fleet.context_names();
+    let selected = select(&known, &args.fleet.contexts)?;
+    let ambiguous = ambiguous_settings(&known);
+    forbid_prompts();
+    raise_open_file_limit();
+
+    let (cancel, cancelled) = watch::channel(false);
+    let check = async |name: &String| {
+        let mut args = args.clone();
+        args.access.kube.context = Some(name.clone());
+        args.access.kube.fleet = Some(fleet.clone());
+        let command = format!("kubectl etcd-health {}", args.access.to_flags().join(" "));
+        let result = match ambiguous.get(name) {
+            Some(error) => Err(error.clone()),
+            None => check_in_thread(args, cancelled.clone(), printer).await,
+        };
+        ContextReport::new(name.clone(), command, outcome(result))
+    };
+    let status = |done| format!("checked {done} of {} contexts", selected.len());
+    let progress = printer.progress(&status(0), None);
+    let mut reports = Vec::new();
+    runtime()?.block_on(async {
+        tokio::spawn(async move {
+            stopped().await;
+            cancel.send_replace(true);
+        });
+        let pending = selected.iter().take_while(|_| !*cancelled.borrow());
+        let mut checks = stream::iter(pending)
+            .map(|name| check(name))
+            .buffer_unordered(args.fleet.concurrency.into());
+        while let Some(report) = checks.next().await {
+            reports.push(report);
+            progress.set_message(status(reports.len()));
+        }
+    });
+    progress.finish_and_clear();
+    if *cancelled.borrow() {
+        return Err(interrupted());
+    }
+    let report = FleetReport::new(reports);
+    printer.data(&report.render(report_options(args, printer)));
+    let mut codes = report
+        .verdicts()
+        .map(|verdict| exit_code(verdict, args.fail_on));
+    Ok(codes
+        .find(|code| *code != exit::HEALTHY)
+        .unwrap_or(exit::HEALTHY))
+}
+
+/// Classifies the result of one check.
+pub fn outcome(result: Result<Assessment, ShownError>) -> Outcome {
+    match result {
+        Ok(assessment) => Outcome::Assessed(Box::new(assessment)),
+        Err(error) if error.id() == Some(KubeError::MANAGED) => {
+            Outcome::Managed(error.message().to_owned())
+        }
+        Err(error) => Outcome::Failed(error),
+    }
+}
+
+fn validate(args: &CheckArgs) -> Result<(), ShownError> {
+    use OutputFormat::{ComponentStatus, ComponentStatusJson, Name};
+    if matches!(args.output, Name | ComponentStatus | ComponentStatusJson) {
+        return Err(ShownError::usage(
+            "`-o name` and `-o componentstatus` describe a single cluster",
+        )
+        .hinted("for multiple contexts, use `-o table`, `wide`, `json`, `yaml` or `prometheus`"));
+    }
+    // Otherwise one cluster would be reported under the name of every context.
+    let mut access = args.access.clone();
+    access.kube = KubeArgs::default();
+    if !follows_context(&access, &Environment::default()) {
+        return Err(ShownError::usage(format!(
+            "`{}` selects a single cluster and cannot be used for multiple contexts",
+            access.to_flags().join(" ")
+        ))
+        .hinted("store each cluster's addresses in ~/.config/kubectl-etcd/contexts/CONTEXT.yaml"));
+    }
+    if args.fleet.context_timeout <= args.sample.unwrap_or_default() {
+        return Err(ShownError::usage(format!(
+            "`--context-timeout {:?}` leaves no time for a check",
+            args.fleet.context_timeout
+        ))
+        .hinted("choose a timeout that is longer than zero and longer than `--sample`"));
+    }
+    Ok(())
+}
+
+fn select(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
+    let nothing = |message: String| {
+        ShownError::usage(message).hinted("list the contexts:\n  kubectl config get-contexts")
+    };
+    let (mut include, mut exclude) = (Vec::new(), Vec::new());
+    for glob in globs {
+        if let Some(glob) = glob.strip_prefix('!') {
+            exclude.push(WildMatch::new(glob));
+            continue;
+        }
+        // A typing error must not leave clusters unmonitored without notice.
+        let pattern = WildMatch::new(glob);
+        if !known.iter().any(|name| pattern.matches(name)) {
+            return Err(nothing(format!("no context matches {glob:?}")));
+        }
+        include.push(pattern);
+    }
+    let any =
+        |patterns: &[WildMatch], name: &str| patterns.iter().any(|pattern| pattern.matches(name));
+    let selected: Vec<_> = known
+        .iter()
+        .filter(|name| (include.is_empty() || any(&include, name)) && !any(&exclude, name))
+        .cloned()
+        .collect();
+    if selected.is_empty() {
+        return Err(nothing("there are no contexts to check".to_owned()));
+    }
+    Ok(selected)
+}
+
+/// Names such as `eu/prod` and `eu:prod` map to the same settings file. Using it for both could
+/// report the health of one cluster under the name of the other.
+fn ambiguous_settings(known: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
+    let (mut owners, mut errors) = (BTreeMap::new(), BTreeMap::new());
+    for name in known {
+        if let Some(path) = ContextFile::path(name).filter(|path| path.exists())
+            && let Some(other) = owners.insert(path.clone(), name)
+        {
+            let error = ShownError::usage(format!(
+                "the contexts {other:?} and {name:?} share the settings file {path:?}"
+            ))
+            .hinted("rename one of them with `kubectl config rename-context`")
+            .with_id("settings-ambiguous");
+            errors.extend([(other, error.clone()), (name, error)]);
+        }
+    }
+    errors
+}
+
+/// Each check has its own thread and runtime. A blocking call then delays no other check, and shutting
+/// the runtime down ends every task, connection and child process that the check started.
+async fn check_in_thread(
+    args: CheckArgs,
+    cancelled: watch::Receiver<bool>,
+    printer: Printer,
+) -> Result<Assessment, ShownError> {
+    let limit = args.fleet.context_timeout;
+    let (sender, mut result) = oneshot::channel();
+    let stop = deadline(limit, cancelled.clone());
+    let check = move || {
+        let runtime = runtime()?;
+        let result = runtime.block_on(async {
+            let result = tokio::select! {
+                result = once(&args, true) => result,
+                error = stop => Err(error),
+            };
+            remove_helper_pods(printer).await;
+            result
+        });
+        // Dropping it would wait for a DNS lookup that hangs.
+        runtime.shutdown_background();
+        result
+    };
+    std::thread::Builder::new()
+        // As large as the main thread's stack, on which a single check runs.
+        .stack_size(8 << 20)
+        .spawn(move || drop(sender.send(check())))
+        .map_err(|error| {
+            ShownError::failed("cannot start a thread")
+                .caused_by(error)
+                .hinted("use a lower `--concurrency`")
+        })?;
+    let error = tokio::select! {
+        Ok(result) = &mut result => return result,
+        error = deadline(limit, cancelled) => error,
+    };
+    match timeout(CLEANUP_TIMEOUT, result).await {
+        Ok(Ok(result)) => result,
+        _ => Err(error),
+    }
+}
+
+/// Waits until a check must stop, and returns the reason.
+async fn deadline(limit: Duration, mut cancelled: watch::Receiver<bool>) -> ShownError {
+    tokio::select! {
+        _ = cancelled.changed() => interrupted(),
+        () = sleep(limit) => ShownError::unknown(format!("the check did not finish within {limit:?}"))
+            .hinted("check this context alone, or raise `--context-timeout`")
+            .with_id("check-timeout"),
+    }
+}
+
+fn interrupted() -> ShownError {
+    ShownError::new(
+        Kind::Interrupted,
+        "interrupted before every context was checked",
+    )
+}
+
+/// One check holds about 30 connections, and the default limit is 256 open files on macOS.
+fn raise_open_file_limit() {
+    #[cfg(unix)]
+    {
+        use rustix::process::{Resource, getrlimit, setrlimit};
+        // OPEN_MAX of macOS, which rejects higher values.
+        const WANTED: u64 = 10240;
+        let mut limit = getrlimit(Resource::Nofile);
+        let allowed = limit.maximum.unwrap_or(WANTED).min(WANTED);
+        limit.current = limit.current.map(|current| current.max(allowed));
+        // If this fails, a check that runs out of files reports it.
+        let _ = setrlimit(Resource::Nofile, limit);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn globs_include_and_exclude_contexts() {
+        let known = ["arn:aws:eks:eu/prod", "dev", "prod-1", "prod-2"]
+            .map(str::to_owned)
+            .into();
+        let select = |globs: &[&str]| {
+            let globs: Vec<_> = globs.iter().map(|glob| (*glob).to_owned()).collect();
+            select(&known, &globs)
+                .map_or_else(|error| error.message().to_owned(), |names| names.join(" "))
+        };
+        assert_eq!(select(&["*prod"]), "arn:aws:eks:eu/prod");
+        assert_eq!(select(&["prod-?", "prod-1", "dev"]), "dev prod-1 prod-2");
+        assert_eq!(select(&["!*-2", "prod*"]), "prod-1");
+        assert_eq!(select(&["!*prod*"]), "dev");
+        assert_eq!(select(&["dev", "prdo*"]), "no context matches \"prdo*\"");
+        assert_eq!(select(&["!*"]), "there are no contexts to check");
+    }
+}

@@ -1,0 +1,296 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The report for many clusters: one entry for each kubeconfig context.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use base::error::ShownError;
+use cli::invocation::in_own_words;
+use cli::output::Style;
+use diagnosis::model::{Assessment, Severity, Verdict};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use crate::json::{pretty_json, redacted};
+use crate::table::table;
+use crate::text::verdict_style;
+use crate::wrap::{Room, one_line};
+use crate::{OutputFormat, ReportOptions, metrics};
+
+const SCHEMA: &str = "kubectl-etcd/fleet/v1";
+
+/// The result of checking one context.
+#[derive(Debug)]
+pub struct ContextReport {
+    pub(crate) context: String,
+    command: String,
+    pub(crate) checked_at: Timestamp,
+    outcome: Outcome,
+}
+
+/// How the check of a context ended.
+#[derive(Debug)]
+pub enum Outcome {
+    /// The members were found and assessed.
+    Assessed(Box<Assessment>),
+    /// A cloud provider runs the control plane. The sentence names the provider.
+    Managed(String),
+    /// The cluster could not be checked.
+    Failed(ShownError),
+}
+
+/// Every verdict with its name in JSON and metrics, worst first. An unknown cluster may be down, so
+/// it ranks above one with a warning.
+pub(crate) const VERDICTS: [(Option<Verdict>, &str); 6] = [
+    (Some(Verdict::QuorumLost), "quorum-lost"),
+    (Some(Verdict::Degraded), "degraded"),
+    (Some(Verdict::Unknown), "unknown"),
+    (Some(Verdict::Warning), "warning"),
+    (Some(Verdict::Healthy), "healthy"),
+    (None, "managed"),
+];
+
+impl ContextReport {
+    /// Records a check that has just ended. `command` checks this context alone.
+    pub fn new(context: String, command: String, outcome: Outcome) -> Self {
+        // Done now, so that hundreds of reports do not keep their members' logs in memory.
+        let outcome = match outcome {
+            Outcome::Assessed(report) => Outcome::Assessed(Box::new(redacted(*report))),
+            other => other,
+        };
+        Self {
+            context,
+            command,
+            checked_at: Timestamp::now(),
+            outcome,
+        }
+    }
+
+    /// The verdict, or `None` for a managed control plane.
+    pub fn verdict(&self) -> Option<Verdict> {
+        match &self.outcome {
+            Outcome::Assessed(report) => Some(report.verdict),
+            Outcome::Managed(_) => None,
+            Outcome::Failed(_) => Some(Verdict::Unknown),
+        }
+    }
+
+    pub(crate) fn assessment(&self) -> Option<&Assessment> {
+        match &self.outcome {
+            Outcome::Assessed(report) => Some(report),
+            _ => None,
+        }
+    }
+
+    fn error(&self) -> Option<&ShownError> {
+        match &self.outcome {
+            Outcome::Failed(error) => Some(error),
+            _ => None,
+        }
+    }
+
+    /// The index into [`VERDICTS`].
+    fn rank(&self) -> usize {
+        VERDICTS
+            .iter()
+            .position(|(verdict, _)| *verdict == self.verdict())
+            .unwrap_or_default()
+    }
+
+    fn verdict_name(&self) -> &'static str {
+        VERDICTS[self.rank()].1
+    }
+
+    fn summary(&self) -> &str {
+        match &self.outcome {
+            Outcome::Assessed(report) => &report.summary,
+            Outcome::Managed(sentence) => sentence,
+            Outcome::Failed(error) => error.message(),
+        }
+    }
+
+    fn top_finding(&self) -> Option<String> {
+        if let Some(error) = self.error() {
+            return Some(error.id().unwrap_or("check-failed").to_owned());
+        }
+        let top = self.assessment()?.findings.first()?;
+        (top.severity > Severity::Info).then(|| top.id.to_string())
+    }
+
+    fn row(&self, wide: bool) -> Vec<String> {
+        let members = self.assessment().map(|report| {
+            let healthy = report
+                .members
+                .iter()
+                .filter(|member| member.health.is_healthy());
+            format!("{}/{}", healthy.count(), report.members.len())
+        });
+        let command = self
+            .verdict()
+            .map(|_| in_own_words(&self.command).into_owned());
+        let mut row = vec![
+            one_line(&self.context),
+            self.verdict()
+                .map_or(Style::Dim, verdict_style)
+                .paint(self.verdict_name()),
+        ];
+        row.extend(
+            [members, self.top_finding(), command]
+                .map(|cell| cell.unwrap_or_else(|| "-".to_owned())),
+        );
+        row.extend(wide.then(|| one_line(self.summary())));
+        row
+    }
+}
+
+/// The results of all contexts, worst first.
+#[derive(Debug)]
+pub struct FleetReport(Vec<ContextReport>);
+
+impl FleetReport {
+    /// Sorts the results by verdict, then by name.
+    pub fn new(mut reports: Vec<ContextReport>) -> Self {
+        reports.sort_by(|a, b| (a.rank(), &a.context).cmp(&(b.rank(), &b.context)));
+        Self(reports)
+    }
+
+    /// The verdicts, worst first. A managed control plane has none.
+    pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
+        self.0.iter().filter_map(ContextReport::verdict)
+    }
+
+    /// Formats the report. Formats that describe the members of one cluster give the table.
+    pub fn render(&self, options: ReportOptions) -> String {
+        match options.format {
+            OutputFormat::Json => pretty_json(&self.document()),
+            OutputFormat::Yaml => serde_saphyr::to_string(&self.document()).unwrap_or_default(),
+            OutputFormat::Prometheus => metrics::encode(&self.0),
+            _ if options.plain => self.sentences(!options.no_headers),
+            _ => self.table(options),
+        }
+    }
+
+    fn summary(&self) -> String {
+        let mut counts = BTreeMap::<usize, usize>::new();
+        for report in &self.0 {
+            *counts.entry(report.rank()).or_default() += 1;
+        }
+        let counts: Vec<_> = counts
+            .iter()
+            .map(|(rank, count)| format!("{count} {}", VERDICTS[*rank].1))
+            .collect();
+        let noun = if self.0.len() == 1 {
+            "context"
+        } else {
+            "contexts"
+        };
+        format!("{} {noun}: {}", self.0.len(), counts.join(", "))
+    }
+
+    fn table(&self, options: ReportOptions) -> String {
+        let wide = options.is_wide();
+        let rows: Vec<_> = self.0.iter().map(|report| report.row(wide)).collect();
+        if options.no_headers {
+            return table(None, &rows);
+        }
+        let mut headers = vec!["CONTEXT", "VERDICT", "HEALTHY", "TOP FINDING", "DETAILS"];
+        headers.extend(wide.then_some("SUMMARY"));
+        let mut out = table(Some(&headers), &rows);
+        let mut failed = self
+            .0
+            .iter()
+            .filter(|report| !wide && report.error().is_some())
+            .peekable();
+        if failed.peek().is_some() {
+            out.push_str("\nNot checked:\n");
+        }
+        for report in failed {
+            let text = one_line(&format!("{}: {}", report.context, report.summary()));
+            let _ = writeln!(
+                out,
+                "  {}",
+                Room::of(options.columns).lines(&text, 4).join("\n    ")
+            );
+        }
+        // Last, because the top of a long table scrolls off the screen.
+        let _ = writeln!(out, "\n{}", self.summary());
+        out
+    }
+
+    fn sentences(&self, with_summary: bool) -> String {
+        let mut out = String::new();
+        if with_summary {
+            let _ = writeln!(out, "{}.", self.summary());
+        }
+        for report in &self.0 {
+            let (context, summary) = (one_line(&report.context), one_line(report.summary()));
+            let _ = writeln!(
+                out,
+                "Context {context}: {}; {summary}.",
+                report.verdict_name()
+            );
+            if let Some(id) = report.top_finding() {
+                let _ = writeln!(
+                    out,
+                    "Top finding: {id}.\nCommand: {}",
+                    in_own_words(&report.command)
+                );
+            }
+        }
+        out
+    }
+
+    fn document(&self) -> Document<'_> {
+        let entries = self.0.iter().map(|report| Entry {
+            context: &report.context,
+            verdict: report.verdict_name(),
+            summary: report.summary(),
+            checked_at: report.checked_at,
+            command: &report.command,
+            error: report.error().map(|error| Failure {
+                id: report.top_finding(),
+                message: error.message(),
+                causes: error.causes(),
+                hints: error.hints(),
+            }),
+            report: report.assessment(),
+        });
+        Document {
+            schema: SCHEMA,
+            verdict: self
+                .0
+                .first()
+                .map_or("unknown", ContextReport::verdict_name),
+            summary: self.summary(),
+            contexts: entries.collect(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    schema: &'static str,
+    verdict: &'static str,
+    summary: String,
+    contexts: Vec<Entry<'a>>,
+}
+
+#[derive(Serialize)]
+struct Entry<'a> {
+    context: &'a str,
+    verdict: &'static str,
+    summary: &'a str,
+    checked_at: Timestamp,
+    command: &'a str,
+    error: Option<Failure<'a>>,
+    report: Option<&'a Assessment>,
+}
+
+#[derive(Serialize)]
+struct Failure<'a> {
+    id: Option<String>,
+    message: &'a str,
+    causes: &'a [String],
+    hints: &'a [String],
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The Prometheus text format, for node_exporter's textfile collector.
+
+use diagnosis::model::Verdict;
+use prometheus::{IntGaugeVec, Opts, Registry, TextEncoder};
+
+use crate::fleet::{ContextReport, VERDICTS};
+
+pub fn encode(reports: &[ContextReport]) -> String {
+    // The library rejects only invalid metric and label names, and those are constants.
+    try_encode(reports).unwrap_or_default()
+}
+
+fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
+    let registry = Registry::new();
+    let gauge = |name: &str, labels: &[&str], help: &str| {
+        let options = Opts::new(name, help).namespace("etcd_health");
+        let gauge = IntGaugeVec::new(options, &[&["context"], labels].concat())?;
+        registry.register(Box::new(gauge.clone())).map(|()| gauge)
+    };
+    let verdicts = gauge(
+        "verdict",
+        &["verdict"],
+        "1 for the verdict of the last check, 0 for the other verdicts.",
+    )?;
+    let checked = gauge(
+        "check_timestamp_seconds",
+        &[],
+        "Unix time at which the last check ended.",
+    )?;
+    let tolerated = gauge(
+        "failures_tolerated",
+        &[],
+        "Voting members that can fail before quorum is lost. Negative if it is lost.",
+    )?;
+    let voters = gauge("voters", &[], "Voting members.")?;
+    let healthy = gauge("healthy_voters", &[], "Voting members that are healthy.")?;
+    let findings = gauge(
+        "findings",
+        &["id", "severity"],
+        "Findings of the last check.",
+    )?;
+    let expiry = gauge(
+        "certificate_expiry_timestamp_seconds",
+        // In this order because the library identifies a series by its joined label values.
+        &["port", "member"],
+        "Unix time of the earliest expiry in the certificate chain that a port presents.",
+    )?;
+    for report in reports {
+        let context = report.context.as_str();
+        checked
+            .with_label_values(&[context])
+            .set(report.checked_at.as_second());
+        for (verdict, name) in VERDICTS {
+            verdicts
+                .with_label_values(&[context, name])
+                .set((verdict == report.verdict()).into());
+        }
+        let Some(assessment) = report.assessment() else {
+            continue;
+        };
+        // Unreachable members are not dead, so an unknown cluster gets no numbers that say so.
+        if assessment.verdict != Verdict::Unknown {
+            let quorum = assessment.quorum;
+            tolerated
+                .with_label_values(&[context])
+                .set(quorum.tolerance);
+            voters
+                .with_label_values(&[context])
+                .set(quorum.voters as i64);
+            healthy
+                .with_label_values(&[context])
+                .set(quorum.healthy_voters as i64);
+        }
+        for finding in &assessment.findings {
+            findings
+                .with_label_values(&[context, finding.id.as_str(), &finding.severity.to_string()])
+                .inc();
+        }
+        for member in &assessment.observation.members {
+            for (port, tls) in [("client", &member.client_tls), ("peer", &member.peer_tls)] {
+                let chain = tls.value().into_iter().flat_map(|tls| &tls.chain);
+                if let Some(end) = chain.map(|certificate| certificate.not_after).min() {
+                    expiry
+                        .with_label_values(&[context, port, &member.label])
+                        .set(end.as_second());
+                }
+            }
+        }
+    }
+    TextEncoder::new().encode_to_string(&registry.gather())
+}

@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks of many contexts, and unattended checks. etcd, kubectl and promtool are real. The API servers
+//! and the OIDC issuer are a stand-in.
+
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
+
+mod clusters;
+mod logins;
+mod support;
