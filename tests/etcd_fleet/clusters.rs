@@ -223,6 +223,7 @@ fn one_cluster_is_never_reported_under_another_name() {
     for [flag, value] in [
         ["--endpoints", &silent.url],
         ["--docker-host", &socket],
+        ["--ssh", &silent.url.replace("https", "ssh")],
         ["--context", "typo"],
         ["--kube-cluster", "typo"],
         ["--concurrency", "0"],

@@ -68,10 +68,10 @@ fn kubectl_completes_subcommands_and_flags_with_descriptions() {
         "{words:?}"
     );
     assert_eq!(words.last().map(String::as_str), Some(":4"));
-    let flags = through_kubectl(stand.path(), &["--conte"]);
+    let flags = through_kubectl(stand.path(), &["--kube-us"]);
     assert_eq!(
         flags,
-        ["--context\tThe name of the kubeconfig context to use", ":4"]
+        ["--kube-user\tThe name of the kubeconfig user to use", ":4"]
     );
 }
 

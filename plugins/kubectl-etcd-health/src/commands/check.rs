@@ -8,7 +8,8 @@ use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{
-    Environment, TopologyCache, follows_context, open, parse_duration, settings, with_password,
+    Environment, Settings, TopologyCache, follows_context, open, parse_duration, settings,
+    with_password,
 };
 use cluster::kubernetes::helper_pod::remove_all;
 use cluster::kubernetes::{Selection, cluster_roles, current_context};
@@ -154,9 +155,16 @@ pub async fn remove_helper_pods(printer: Printer) {
 }
 
 async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
-    let spinner = printer.progress("checking the members", None);
-    let result = once(args, true).await;
-    spinner.finish_and_clear();
+    let settings = settings(&args.access)?;
+    // A spinner would erase the password prompts of ssh and sudo.
+    let spinner = settings
+        .ssh
+        .is_empty()
+        .then(|| printer.progress("checking the members", None));
+    let result = once(args, settings, true).await;
+    if let Some(spinner) = spinner {
+        spinner.finish_and_clear();
+    }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
         // Also after an error: monitoring has to learn that the verdict is unknown.
@@ -194,8 +202,12 @@ async fn interrupted(args: &CheckArgs) {
 }
 
 /// One round: access, observation, findings.
-pub async fn once(args: &CheckArgs, hash: bool) -> Result<Assessment, ShownError> {
-    let access = open(settings(&args.access)?).await?;
+pub async fn once(
+    args: &CheckArgs,
+    settings: Settings,
+    hash: bool,
+) -> Result<Assessment, ShownError> {
+    let access = open(settings).await?;
     let keys = access.cache_keys.clone();
     let options = ObserveOptions {
         without_hash: !hash,

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::{forbid_prompts, stopped};
 use cluster::access::args::KubeArgs;
-use cluster::access::{ContextFile, Environment, follows_context, parse_duration};
+use cluster::access::{ContextFile, Environment, follows_context, parse_duration, settings};
 use cluster::kubernetes::{Fleet, KubeError};
 use diagnosis::model::Assessment;
 use futures_util::{StreamExt as _, stream};
@@ -206,10 +206,11 @@ async fn check_in_thread(
     let (sender, mut result) = oneshot::channel();
     let stop = deadline(limit, cancelled.clone());
     let check = move || {
+        let settings = settings(&args.access)?;
         let runtime = runtime()?;
         let result = runtime.block_on(async {
             let result = tokio::select! {
-                result = once(&args, true) => result,
+                result = once(&args, settings, true) => result,
                 error = stop => Err(error),
             };
             remove_helper_pods(printer).await;

@@ -19,10 +19,12 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
         && matches!(args.output, OutputFormat::Table | OutputFormat::Wide);
     let mut before: Option<BTreeSet<String>> = None;
     let mut code = exit::UNKNOWN;
+    // Its clones share the ssh connections, so the user logs in only once.
+    let settings = cluster::access::settings(&args.access)?;
     loop {
         let round = async {
             // No hashing at each round: it reads the whole database.
-            let result = once(args, false).await;
+            let result = once(args, settings.clone(), false).await;
             let text = match &result {
                 Ok(assessment) => {
                     code = exit_code(assessment.verdict, args.fail_on);

@@ -90,8 +90,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         let note = if kubelets.is_empty() {
             "the cluster has no nodes that could run etcd".to_owned()
         } else {
-            "no node runs etcd or the control plane: either a provider manages \
-             the cluster, or its datastore is not etcd (k3s with sqlite, MicroK8s \
+            "no node runs etcd or the control plane: either the cluster is managed \
+             by a provider, or its datastore is not etcd (k3s with sqlite, MicroK8s \
              with dqlite)"
                 .to_owned()
         };
