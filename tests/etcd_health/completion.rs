@@ -64,7 +64,7 @@ fn kubectl_completes_subcommands_and_flags_with_descriptions() {
     let stand = stand();
     let words = through_kubectl(stand.path(), &[""]);
     assert!(
-        words.contains(&"explain\tExplain a finding or a log signature".to_owned()),
+        words.contains(&"explain\tExplain a finding, a log signature or a refusal".to_owned()),
         "{words:?}"
     );
     assert_eq!(words.last().map(String::as_str), Some(":4"));
@@ -192,7 +192,7 @@ fn fish_completes_the_program_by_its_own_name() {
     assert_eq!(
         lines,
         [
-            "explain\tExplain a finding or a log signature",
+            "explain\tExplain a finding, a log signature or a refusal",
             "prod",
             "staging",
             "--context=staging"
