@@ -40,7 +40,7 @@ pub fn the_data_of_a_full_disk_leaves_it(stand: &Stand) {
 
     let plan = stand.replace(&["plan", &name, "--aside-dir", FOLDER]);
     assert_eq!(plan.code, Some(4), "{plan:?}");
-    assert!(plan.stdout.contains("removes the original"), "{plan:?}");
+    assert!(plan.stdout.contains("delete the original"), "{plan:?}");
     let words = ["node", &name, "--yes", "--aside-dir", FOLDER];
     stand.run_until(&words, "\"event\":\"set-aside\"").kill();
     let output = stand.plain(&["resume"]);

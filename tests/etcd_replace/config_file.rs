@@ -37,7 +37,7 @@ fn replaced_with_mount(mount: &str) {
     let plan = stand.replace(&["plan", &stand.name(1)]);
     assert_eq!(plan.code, Some(4), "{plan:?}");
     assert!(
-        plan.stdout.contains(&format!("into \"{FILE}\"")),
+        plan.stdout.contains(&format!("Edit \"{FILE}\"")),
         "{plan:?}"
     );
     assert_eq!(

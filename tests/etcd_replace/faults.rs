@@ -66,7 +66,7 @@ faults! {
     node_drop: "member-unreachable", [];
     process_paused: "process-paused", [refusals::a_paused_process];
     one_down: "process-exited", [refusals::another_member_is_down];
-    two_down: "quorum-lost", [refusals::quorum_lost_names_the_survivor_to_start_from, refusals::a_list_that_no_quorum_answers];
+    two_down: "quorum-lost", [refusals::quorum_lost_says_how_to_start_the_members, refusals::a_list_that_no_quorum_answers];
     three_down: "quorum-lost", [];
 }
 

@@ -46,9 +46,9 @@ fn a_healthy_member() {
     stand.lab.only_looked();
 }
 
-pub fn quorum_lost_names_the_survivor_to_start_from(stand: &Stand) {
+pub fn quorum_lost_says_how_to_start_the_members(stand: &Stand) {
     let text = assert_refused(stand, &stand.name(1), "quorum-lost", 0, 1);
-    assert!(text.contains("highest raft index"), "{text}");
+    assert!(text.contains(" start etcd"), "{text}");
 }
 
 #[test]
@@ -242,7 +242,7 @@ pub fn another_member_is_down(stand: &Stand) {
 
 pub fn a_paused_process(stand: &Stand) {
     let text = assert_refused(stand, &stand.name(1), "process-paused", 0, 1);
-    assert!(text.contains("docker unpause"), "{text}");
+    assert!(text.contains(" unpause etcd"), "{text}");
 }
 
 /// How far a member's cluster has come, by the answer to a command.
@@ -564,6 +564,10 @@ const NOT_HERE: &[(&str, &str)] = &[
         "told by its words in etcd_kubeadm/rights.rs: the first helper pod is that of the look, which has no ids",
     ),
     ("not-admitted", "the same"),
+    (
+        "unsafe-removal",
+        "no package has etcd 3.6; it has a unit test",
+    ),
     (
         "not-ours-to-change",
         "no lab has a member that RKE2, k3s or an operator looks after: see node/not_ours.rs",

@@ -70,5 +70,8 @@ fn an_image_two_minor_versions_newer() {
     fs::set_permissions(&file, mode).unwrap();
     with_another_etcd(&stand, &file);
     let said = assert_refused(&stand, &stand.name(TARGET), "image-too-new", 0, TARGET);
-    assert!(said.contains("3.6.4"), "{said}");
+    assert!(
+        said.contains("3.6.4 does not start with --enable-v2 (unsupported-flags)"),
+        "{said}"
+    );
 }

@@ -36,6 +36,9 @@ pub struct ReplaceArgs {
     /// Add a voter even where a learner could be added
     #[arg(long, help_heading = "Replacement")]
     pub no_learner: bool,
+    /// Also remove this broken member, because etcd before 3.5.30 and 3.6.11 adds no member while another is down. Its data is kept; replace it next (repeatable)
+    #[arg(long, value_name = "MEMBER", help_heading = "Replacement")]
+    pub also_remove: Vec<String>,
     /// Use this program on the node instead of the built-in one
     #[arg(long, value_name = "FILE", help_heading = "Replacement")]
     pub helper_binary: Option<PathBuf>,
@@ -54,6 +57,7 @@ impl ReplaceArgs {
         Ok(Options {
             overridden: self.overrides.ids(),
             no_learner: self.no_learner,
+            also_remove: self.also_remove.clone(),
             runs: None,
             snapshot_dir: self
                 .snapshot_dir
@@ -83,6 +87,11 @@ impl ReplaceArgs {
         ]
         .into_iter()
         .flatten()
+        .chain(
+            self.also_remove
+                .iter()
+                .map(|name| format!("--also-remove {}", quote(name))),
+        )
         .collect()
     }
 

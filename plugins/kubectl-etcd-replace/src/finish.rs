@@ -13,6 +13,7 @@ use replacement::journal::{load_all, runs_folder};
 use replacement::refusals::RefusalId;
 use replacement::run::{Context, Ended, StopFlag, execute};
 use replacement::session::Session;
+use replacement::state::ReplacementState;
 use replacement::steps::{StepFailure, StepId};
 
 use crate::interrupt::typed;
@@ -35,7 +36,7 @@ pub async fn ask(printer: Printer, member: &str) -> Result<Consent, ShownError> 
         return Ok(Consent::NotAsked);
     }
     printer.note(&format!(
-        "type the member's name, {}, to go on:",
+        "Type the member's name ({}) to continue:",
         Style::Heading.paint(member)
     ));
     // Where no name is known, an empty line must not be an answer.
@@ -58,7 +59,7 @@ pub async fn with_context<T>(
     let twice = async {
         stopped().await;
         stop.stop();
-        printer.warning("stopping after the effect that is under way; Ctrl-C again stops now");
+        printer.warning("stopping after the current operation; press Ctrl-C again to stop now");
         stopped().await;
     };
     tokio::select! {
@@ -80,6 +81,7 @@ pub async fn carry_out(session: &Session, printer: Printer, named: &str) -> Resu
                 done,
                 context.facts.snapshot.clone(),
                 context.api_server.clone(),
+                still_broken(session, &context.state),
             )
         },
     )
@@ -89,8 +91,8 @@ pub async fn carry_out(session: &Session, printer: Printer, named: &str) -> Resu
             say_resume(session, printer);
             Ok(exit::STOPPED)
         }
-        Some((Ok(()), snapshot, api_server)) => {
-            report(session, printer, began, snapshot, api_server)?;
+        Some((Ok(()), snapshot, api_server, broken)) => {
+            report(session, printer, began, snapshot, api_server, &broken)?;
             Ok(exit::DONE)
         }
         Some((Err(ended), ..)) => Ok(failed(session, printer, ended)),
@@ -104,7 +106,7 @@ pub fn failed(session: &Session, printer: Printer, ended: Ended) -> u8 {
         StepFailure::Refused(refusals) => {
             show::refusals(printer, &refusals);
             if ended.is_as_before {
-                printer.note("nothing was changed: what had been stopped was put back");
+                printer.note("nothing was changed: the member is back in its previous state");
             } else {
                 say_resume(session, printer);
             }
@@ -143,7 +145,8 @@ fn say_failed(printer: Printer, step: StepId, error: &ShownError) {
 pub fn say_resume(session: &Session, printer: Printer) {
     let name = &session.state.target.name;
     printer.warning(&format!(
-        "the replacement of \"{name}\" is not finished: go on with `{}`, or take it back with `{}`",
+        "the replacement of \"{name}\" is not finished. To resume it:\n  {}\nTo roll it back:\n  \
+         {}",
         session.options.resume_command(name),
         session.options.rollback_command(name)
     ));
@@ -158,12 +161,20 @@ pub fn refused(session: &Session, printer: Printer) -> u8 {
     exit::REFUSED
 }
 
+/// The other members that are unhealthy at the end, or that `--also-remove` removed.
+fn still_broken(session: &Session, end: &ReplacementState) -> Vec<String> {
+    let (mut others, healthy) = (session.state.others(), end.survivors());
+    others.retain(|member| healthy.iter().all(|other| other.id() != member.id()));
+    others.iter().map(|m| m.label().to_owned()).collect()
+}
+
 fn report(
     session: &Session,
     printer: Printer,
     began: Instant,
     snapshot: Option<PathBuf>,
     api_server: Option<Result<String, String>>,
+    broken: &[String],
 ) -> Result<(), ShownError> {
     let runs = load_all(&runs_folder()?)?;
     let run = runs.iter().find(|run| run.run == session.run);
@@ -173,8 +184,13 @@ fn report(
     } else {
         " and holds the same data"
     };
+    let who = if broken.is_empty() {
+        "every member"
+    } else {
+        "the new member"
+    };
     let mut text = format!(
-        "{} member \"{}\" in {:.1} s: every member is healthy{same_data}\n",
+        "{} member \"{}\" in {:.1} s: {who} is healthy{same_data}\n",
         Style::Good.paint("replaced"),
         session.state.target.name,
         began.elapsed().as_secs_f64()
@@ -195,9 +211,16 @@ fn report(
         text.push_str(&format!("  {said}\n"));
     }
     text.push_str(&format!(
-        "  when all is well for a while: `{}`",
+        "To delete the old data once you no longer need it:\n  {}",
         session.options.cleanup_command(&session.state.target.name)
     ));
+    if !broken.is_empty() {
+        text += &format!(
+            "\n\nStill to repair: {}. For the next step, run:\n  {}",
+            broken.join(", "),
+            session.options.health_command()
+        );
+    }
     printer.text(&text);
     if let Some(Err(said)) = api_server {
         printer.warning(&said);

@@ -13,31 +13,34 @@ pub struct Overrides {
     /// Replace a member whose process is only paused
     #[arg(long)]
     pub even_if_paused: bool,
-    /// Set the target's data aside although it serves a cluster of its own that has come further
+    /// Set the target's data aside although it serves a cluster of its own with newer data
     #[arg(long)]
     pub even_if_more_data: bool,
-    /// Go on although the image's etcd version could not be read
+    /// Continue although the image's etcd version could not be read
     #[arg(long)]
     pub trust_image_version: bool,
-    /// Go on although the survivors' data could not be compared
+    /// Continue although the survivors' data could not be compared
     #[arg(long)]
     pub even_if_not_compared: bool,
     /// Add a learner beside a single voter although this version of etcd may not store its promotion everywhere
     #[arg(long)]
     pub even_if_unsafe_learner: bool,
-    /// Go on although little room is left for the new data
+    /// Remove the member although etcd 3.6.0 to 3.6.3 can panic at the next restart
+    #[arg(long)]
+    pub even_if_unsafe_removal: bool,
+    /// Continue although disk space is low for the new data
     #[arg(long)]
     pub even_if_no_room: bool,
-    /// Go on although other containers refer to this one
+    /// Continue although other containers refer to this one
     #[arg(long)]
     pub even_if_referred_to: bool,
-    /// Go on although the container was made to run in the foreground, where no service holds it
+    /// Continue although the container runs in the foreground and a service may manage it
     #[arg(long)]
     pub even_if_held: bool,
-    /// Go on although the container is of a compose project
+    /// Continue although the container belongs to a Compose project
     #[arg(long)]
     pub even_if_compose: bool,
-    /// Go on although the member's certificate does not name its address or is not good
+    /// Continue although the member's certificate is expired, lacks its address or is from another CA
     #[arg(long)]
     pub even_if_certificate: bool,
 }
@@ -52,6 +55,7 @@ impl Overrides {
             (self.trust_image_version, RefusalId::ImageVersionUnknown),
             (self.even_if_not_compared, RefusalId::HashUnknown),
             (self.even_if_unsafe_learner, RefusalId::VoterBesideOne),
+            (self.even_if_unsafe_removal, RefusalId::UnsafeRemoval),
             (self.even_if_no_room, RefusalId::NoRoom),
             (self.even_if_referred_to, RefusalId::ReferringContainers),
             (self.even_if_held, RefusalId::HeldByAService),

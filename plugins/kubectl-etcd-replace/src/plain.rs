@@ -33,16 +33,16 @@ pub fn plan(plan: &Plan) -> String {
         plan.place, plan.process_text
     );
     if let Some(words) = &plan.last_words {
-        let _ = writeln!(out, "Last words: {words}");
+        let _ = writeln!(out, "Last log message: {words}");
     }
     let _ = writeln!(
         out,
-        "New start: --initial-cluster-state=existing --initial-cluster={}",
+        "New flags: --initial-cluster-state=existing --initial-cluster={}",
         plan.initial_cluster
     );
     let _ = writeln!(
         out,
-        "Further failures survived: {} now, {} from the removal until the new member votes, {} after it.",
+        "Failures tolerated: {} now, {} during the replacement, {} afterwards.",
         survived(plan.tolerance.now),
         survived(plan.tolerance.meanwhile),
         survived(plan.tolerance.after),

@@ -54,14 +54,14 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
     ));
     text.push_str(&format!("  {}: {}\n", plan.place, plan.process_text));
     if let Some(words) = &plan.last_words {
-        text.push_str(&format!("  last words: {words}\n"));
+        text.push_str(&format!("  last log message: {words}\n"));
     }
     text.push_str(&format!(
-        "  new start: --initial-cluster-state=existing --initial-cluster={}\n",
+        "  new flags: --initial-cluster-state=existing --initial-cluster={}\n",
         plan.initial_cluster
     ));
     text.push_str(&format!(
-        "  further failures survived: {} now, {} from the removal until the new member votes, {} after it\n\n",
+        "  failures tolerated: {} now, {} during the replacement, {} afterwards\n\n",
         survived(plan.tolerance.now),
         survived(plan.tolerance.meanwhile),
         survived(plan.tolerance.after),
@@ -99,16 +99,17 @@ pub fn refusals(printer: Printer, refusals: &[Refusal]) {
             ));
             continue;
         }
-        let mut error = ShownError::refused(format!("{} ({})", refusal.sentence, refusal.id));
-        error = error.hinted(refusal.remedy.clone());
-        for (number, step) in refusal.steps.iter().enumerate() {
-            error = error.hinted(format!("{}. {step}", number + 1));
+        let mut hint = refusal.remedy.clone();
+        for (number, step) in (1..).zip(&refusal.steps) {
+            hint += &format!("\n  {number}. {step}");
         }
         for command in &refusal.commands {
-            error = error.hinted(format!("`{command}`"));
+            hint += &format!("\n  $ {command}");
         }
+        let mut error =
+            ShownError::refused(format!("{} ({})", refusal.sentence, refusal.id)).hinted(hint);
         if let Some(flag) = &refusal.override_flag {
-            error = error.hinted(format!("to do it all the same: `{flag}`"));
+            error = error.hinted(format!("To continue anyway, add `{flag}`."));
         }
         printer.error(&error);
     }

@@ -2,10 +2,13 @@
 
 //! The decision model: from an observation of a cluster to findings and advice, without I/O.
 
+pub mod blockers;
+mod commands;
 pub mod explain;
 pub mod model;
 pub mod releases;
 pub mod rules;
+pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.
 #[doc(hidden)]
 pub mod testing;

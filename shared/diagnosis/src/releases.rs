@@ -45,8 +45,8 @@ pub const UNSAFE_LEARNERS: Releases =
 /// Adds a member only while every voter is connected. Later releases need only a quorum of the
 /// enlarged cluster (etcd#21667, #21669).
 pub const ADD_NEEDS_ALL_VOTERS: Releases = Releases(&[v3(0, 0)..v3(5, 30), v3(6, 0)..v3(6, 11)]);
-/// etcdctl uses the v2 API unless `ETCDCTL_API=3` is set. From 3.6 on, that variable causes a warning.
-pub const ETCDCTL_DEFAULTS_TO_V2: Releases = Releases(&[v3(0, 0)..v3(4, 0)]);
+/// etcdctl accepts `ETCDCTL_API=3`, which it needs before 3.4. Later releases warn about it.
+pub const ETCDCTL_API_VARIABLE: Releases = Releases(&[v3(0, 0)..v3(6, 0)]);
 
 /// The release that every member must run before a member of the next minor version joins.
 const UPGRADE_MINIMUMS: &[Version] = &[v3(5, 32), v3(6, 11)];

@@ -14,8 +14,8 @@ use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation,
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::patience::Patience;
-use super::run::PAUSE;
+use super::patience::{PAUSE, Patience};
+
 use super::which_cluster;
 
 /// How many seconds and times the members may be silent while a stranger answers.
@@ -55,6 +55,13 @@ impl Cluster {
             },
             known: RefCell::new(None),
         }
+    }
+
+    /// Verifies certificates against the CA in use, if there is one.
+    pub(crate) fn ca(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
+        let known = self.known.borrow();
+        let tls = &known.as_ref().filter(|known| known.tls.ca.is_some())?.tls;
+        net::server_verifier(tls).ok()
     }
 
     /// The access settings in use.

@@ -2,14 +2,13 @@
 
 //! Replacing a member: from an observation to a plan, and the plan carried out step by step.
 //!
-//! Pure: [`state`], [`start`](mod@start), [`refusals`], [`hashes`], [`plan`](mod@plan). Effects: [`steps`] through
-//! [`node`] and [`cluster`], held together by [`session`] and [`run`](mod@run);
-//! [`rehearse`] does all of it on a cluster of its own. `docs/guides/replace.md` tells the story.
+//! What blocks a replacement in the cluster is decided by [`diagnosis::blockers`]. [`refusals`] adds
+//! what only the node shows. [`steps`] act through [`node`] and [`cluster`].
 
 mod api_server;
 pub mod cluster;
+mod context;
 pub mod etcd_lock;
-pub mod hashes;
 pub mod journal;
 pub mod lease;
 mod locks;
@@ -24,6 +23,7 @@ pub mod run;
 pub mod session;
 pub mod start;
 pub mod state;
+mod step_id;
 pub mod steps;
 pub mod take_back;
 pub mod target;

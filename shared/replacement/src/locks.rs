@@ -11,10 +11,9 @@ use diagnosis::model::RefusalId;
 use super::etcd_lock::{self, Taken};
 use super::node::NodeError;
 use super::node_view::LockHolder;
-use super::patience::Patience;
-use super::refusals::Refusal;
-use super::run::{Context, PAUSE};
-use super::steps::StepFailure;
+use super::patience::{PAUSE, Patience};
+
+use super::context::{Context, StepFailure};
 
 /// How many seconds and times the lock is taken, asked for or given back while a leader may be changing or a
 /// member is silent.
@@ -57,7 +56,8 @@ impl Context<'_> {
         }
         if self.state.survivors().is_empty() {
             self.printer.warning(
-                "no other member is healthy, so only the lock file on the node keeps others out",
+                "no other member is healthy, so only the lock file on the node prevents a \
+                 concurrent replacement",
             );
         } else {
             self.take_cluster_lock().await?;
@@ -87,14 +87,14 @@ impl Context<'_> {
                     return Ok(());
                 }
                 Ok(Taken::Theirs(theirs)) if theirs.run != self.run => {
-                    return Err(StepFailure::Refused(vec![another(&theirs)]));
+                    return Err(StepFailure::Refused(vec![theirs.refusal()]));
                 }
                 Ok(Taken::Theirs(theirs)) if began.elapsed() > PATIENCE => {
                     return Err(self.lost(&theirs));
                 }
                 Ok(Taken::Theirs(_)) => {
                     progress.get_or_insert_with(|| {
-                        let text = "another process worked on this replacement a moment ago: waiting until its lock runs out";
+                        let text = "waiting for the lock of the previous process to expire";
                         self.printer.note(text);
                         self.printer.progress(text, None)
                     });
@@ -103,7 +103,8 @@ impl Context<'_> {
                 }
                 Err(error) if etcd_lock::writes_are_forbidden(&error) => {
                     self.printer.warning(&format!(
-                        "etcd accepts no writes, so only the lock file on the node keeps others out: {error}"
+                        "etcd rejects writes, so only the lock file on the node prevents a \
+                         concurrent replacement: {error}"
                     ));
                     return Ok(());
                 }
@@ -128,13 +129,13 @@ impl Context<'_> {
         {
             return Err(StepFailure::LockLost(Box::new(
                 ShownError::failed(format!(
-                    "another process, begun by {}, may still work on this very replacement",
+                    "another process, started by {}, may still be running this replacement",
                     left.who
                 ))
                 .hinted(
-                    "go on where it was begun: the journal there tells that it ended; or, where you \
-                     are sure that it did, remove the file `.kubectl-etcd-replace.lock` beside the \
-                     member's data",
+                    "Resume on the machine where it was started. If you are sure that the process \
+                     has ended, delete `.kubectl-etcd-replace.lock` in the member's data \
+                     directory.",
                 ),
             )));
         }
@@ -153,8 +154,7 @@ impl Context<'_> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
                 self.printer.warning(&format!(
-                    "{error}: until there is, only the key in etcd keeps others out, and only this machine \
-                     can resume"
+                    "{error}. Until there is space, only this machine can resume the replacement"
                 ));
                 Ok(())
             }
@@ -207,9 +207,7 @@ impl Context<'_> {
                 Ok(Some(holder)) if holder.token == self.token => return Ok(()),
                 Ok(Some(theirs)) => return Err(self.lost(&theirs)),
                 Ok(None) => {
-                    return Err(self.gone(
-                        "the lock in etcd is no longer there: its lease ran out or somebody deleted it",
-                    ));
+                    return Err(self.gone("the lock in etcd has expired or was deleted"));
                 }
                 // No leader for a moment: after the target was stopped, say.
                 Err(failure) => last = Some(failure),
@@ -227,7 +225,7 @@ impl Context<'_> {
         match self.lock_on_node().await? {
             Some(holder) if holder.token == self.token => Ok(()),
             Some(theirs) => Err(self.lost(&theirs)),
-            None => Err(self.gone("the lock file beside the data is no longer there")),
+            None => Err(self.gone("the lock file in the data directory was deleted")),
         }
     }
 
@@ -297,12 +295,12 @@ impl Context<'_> {
     fn lost(&self, theirs: &LockHolder) -> StepFailure {
         self.gone(&if theirs.run == self.run {
             format!(
-                "another process works on this very replacement, which {} began at {}",
+                "another process is running this replacement, which {} started at {}",
                 theirs.who, theirs.since
             )
         } else {
             format!(
-                "a replacement begun by {} at {} has taken the lock (run {})",
+                "a replacement that {} started at {} has taken the lock (run {})",
                 theirs.who, theirs.since, theirs.run
             )
         })
@@ -310,21 +308,10 @@ impl Context<'_> {
 
     fn gone(&self, what: &str) -> StepFailure {
         StepFailure::LockLost(Box::new(ShownError::failed(what).hinted(format!(
-            "nothing more was changed; see with `{}` who has the lock, and go on with `{}` only when \
-             nobody does",
+            "Nothing more was changed. Check who holds the lock:\n  {}\nIf nobody does, \
+             resume:\n  {}",
             self.options.command("status"),
             self.resume_command()
         ))))
     }
-}
-
-fn another(theirs: &LockHolder) -> Refusal {
-    Refusal::new(
-        RefusalId::AnotherReplace,
-        format!(
-            "a replacement begun by {} at {} is in progress (run {})",
-            theirs.who, theirs.since, theirs.run
-        ),
-        "let it finish, or resume it where it was begun",
-    )
 }

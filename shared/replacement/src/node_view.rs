@@ -2,7 +2,9 @@
 
 //! What was observed on the target's node. Plain data.
 
-use diagnosis::model::{CertificateFacts, ClusterId, EtcdConfig, MemberId, RefusalId, Version};
+use diagnosis::model::{
+    CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
+};
 use diagnosis::rules::bootstrap_ids;
 use serde::{Deserialize, Serialize};
 
@@ -173,6 +175,17 @@ pub struct Obstacle {
     pub sentence: String,
     /// What to do.
     pub remedy: String,
+}
+
+impl LockHolder {
+    /// The refusal that every other run gets.
+    pub(crate) fn refusal(&self) -> Refusal {
+        let (who, since, run) = (&self.who, &self.since, &self.run);
+        let sentence =
+            format!("{who} started a replacement at {since} that is still in progress (run {run})");
+        let remedy = "Wait for it to finish, or resume it on the machine where it was started.";
+        Refusal::new(RefusalId::AnotherReplace, sentence, remedy)
+    }
 }
 
 impl DataView {

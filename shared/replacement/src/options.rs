@@ -17,6 +17,8 @@ pub struct Options {
     pub overridden: Vec<RefusalId>,
     /// Add a voter even where a learner could be.
     pub no_learner: bool,
+    /// Other broken members to remove together with the target, by name or id.
+    pub also_remove: Vec<String>,
     /// Where journals go; none: [`runs_folder`].
     pub runs: Option<PathBuf>,
     /// Where snapshots go.

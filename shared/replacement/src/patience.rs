@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+/// The pause between two attempts.
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
+
 /// How long something that may pass is tried again: for so many seconds, and every fifth of them once at
 /// least. Quick tries do not make it short, and ones that each wait for a dead member do not make it long.
 pub(super) struct Patience {

@@ -2,7 +2,9 @@
 
 //! The plan: plain data, made from one look at the state, shown before anything happens.
 
+use diagnosis::blockers::Candidate;
 use diagnosis::model::{ClusterId, MemberId};
+use diagnosis::view::tolerance;
 use serde::Serialize;
 
 use super::node::MemberManager;
@@ -10,7 +12,7 @@ use super::options::Options;
 use super::refusals::{self, Refusal};
 use super::start::{Start, start};
 use super::state::{EntryState, ProcessState, ReplacementState, Target};
-use super::steps::{self, Facts, StepId};
+use super::steps::{self, Facts, PlanInput, StepId};
 
 /// Name and version of the plan's JSON shape.
 pub const PLAN_SCHEMA: &str = "kubectl-etcd/replace-plan/v1";
@@ -106,7 +108,12 @@ pub fn plan(
             let text = if is_done {
                 steps::StepText::default()
             } else {
-                step.describe(state, facts, options, node)
+                step.describe(PlanInput {
+                    state,
+                    facts,
+                    options,
+                    node,
+                })
             };
             PlannedStep {
                 step: step.id(),
@@ -128,37 +135,23 @@ pub fn plan(
         process_text: state.node.runtime_text.clone(),
         last_words: state.node.last_words.clone(),
         start: start(entry, process),
-        initial_cluster: state.initial_cluster(),
+        initial_cluster: state.initial_cluster(options),
         removed_settings: state.node.forbidden.clone(),
-        tolerance: tolerance(state, options),
+        tolerance: tolerances(&state.candidate(options)),
         steps,
         refusals: refusals::check(state, options),
     }
 }
 
-fn tolerance(state: &ReplacementState, options: &Options) -> Tolerance {
-    let healthy = state.survivors().len();
-    let others = state
-        .others()
-        .iter()
-        .filter(|peer| !peer.listed.is_learner)
-        .count();
-    let target_votes = state.entry().is_some_and(|entry| !entry.is_learner);
-    let target_lives = target_votes && state.target_health().is_some_and(|h| h.is_healthy());
-    let now = diagnosis::rules::tolerance(
-        healthy + usize::from(target_lives),
-        others + usize::from(target_votes),
+fn tolerances(candidate: &Candidate<'_>) -> Tolerance {
+    let (healthy, others) = (
+        candidate.survivors().count(),
+        candidate.other_voters().count(),
     );
-    // A voter that was added and has not started counts against the quorum.
-    let voters_meanwhile = if state.adds_learner(options) {
-        others
-    } else {
-        others + 1
-    };
     Tolerance {
-        now,
-        meanwhile: diagnosis::rules::tolerance(healthy, voters_meanwhile)
-            .min(diagnosis::rules::tolerance(healthy, others)),
-        after: diagnosis::rules::tolerance(healthy + 1, others + 1),
+        now: candidate.view.quorum.tolerance,
+        // A voter counts towards the quorum before it has started.
+        meanwhile: tolerance(healthy, others + usize::from(!candidate.adds_learner())),
+        after: tolerance(healthy + 1, others + 1),
     }
 }

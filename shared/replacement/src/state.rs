@@ -2,23 +2,28 @@
 
 //! What a plan is made from.
 
+use std::sync::Arc;
+
+use diagnosis::blockers::Candidate;
 use diagnosis::model::{
-    Alarm, AlarmKind, ListedMember, MemberHealth, MemberId, MemberObservation, Observation,
-    ProbeErrorKind, RefusalId, Version,
+    self, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind,
+    RefusalId,
 };
-use diagnosis::rules::{Commands, member_health, quorum_size};
+use diagnosis::rules::Commands;
+pub use diagnosis::view::Target;
+use diagnosis::view::{ClusterView, MemberView, Responder};
+use rustls::client::danger::ServerCertVerifier;
 use serde::{Deserialize, Serialize};
 
-use super::hashes;
 use super::node::fatal_words;
 use super::node_view::{LockHolder, NodeView, RuntimeState};
 use super::options::Options;
-use super::which_cluster::{header_of, is_at_port};
 
-/// Everything that a plan is made from: what etcd says, what the target's node says, what an
-/// earlier run left. Plain data; looking again gives a new one.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The cluster, the target's node and the unfinished run at one moment.
+#[derive(Clone, Debug)]
 pub struct ReplacementState {
+    /// Verifies a certificate against the CA that is used for the members.
+    pub ca: Option<Arc<dyn ServerCertVerifier>>,
     /// What etcd says (etcd-health's own observation).
     pub observation: Observation,
     /// Who is to be replaced.
@@ -29,17 +34,6 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// What an unfinished run of ours knows that the state cannot tell.
     pub earlier: Option<Earlier>,
-}
-
-/// The member to be replaced, as it will be again.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
-    /// Member name: what `--name` of its process says.
-    pub name: String,
-    /// Peer URLs that it advertises.
-    pub peer_urls: Vec<String>,
-    /// Client URLs that it advertises.
-    pub client_urls: Vec<String>,
 }
 
 /// What an earlier, unfinished run knows.
@@ -81,42 +75,52 @@ pub enum EntryState {
     NotListed,
 }
 
-/// A listed member with its health.
-#[derive(Clone, Debug)]
-pub struct Peer<'a> {
-    /// The entry.
-    pub listed: &'a ListedMember,
-    /// What was seen.
-    pub seen: &'a MemberObservation,
-    /// Whether it does its work.
-    pub health: MemberHealth,
-}
-
 impl ReplacementState {
-    /// Whether the survivors' data could not be compared, and another attempt may succeed.
-    pub fn should_compare_again(&self) -> bool {
-        hashes::not_compared(self).is_some() && !hashes::take_too_long(self)
+    pub(crate) fn view(&self) -> ClusterView<'_> {
+        ClusterView::new(&self.observation)
     }
 
-    /// The target's entry in the member list: by peer URL, the only thing that etcd itself keeps
-    /// unique, else by name (two members of one name are refused apart).
+    /// The target among the other members, without regard to its node or the options.
+    fn listing(&self) -> Candidate<'_> {
+        Candidate::new(self.view(), self.target.clone())
+    }
+
+    /// The same with what the node, the journal and the options add.
+    pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
+        let is_unlisted = self.node.data.identity.is_some_and(|identity| {
+            Some(identity.cluster) == self.observation.cluster_id
+                && self.view().member(identity.member).is_none()
+                && self.earlier.as_ref().and_then(|run| run.old_id) != Some(identity.member)
+        });
+        Candidate {
+            process: match self.process_state() {
+                _ if self.node.runtime == RuntimeState::Paused => model::ProcessState::Paused,
+                ProcessState::CrashLooping => model::ProcessState::Restarting,
+                ProcessState::Stopped | ProcessState::Absent => model::ProcessState::Exited,
+                _ => model::ProcessState::Running,
+            },
+            removes: self.id_to_remove(),
+            is_new_member: self.entry_is_ours(),
+            has_unlisted_data: is_unlisted,
+            also_remove: options.also_remove.clone(),
+            no_learner: options.no_learner,
+            unsafe_learner: options.overrides(RefusalId::VoterBesideOne),
+            ..self.listing()
+        }
+    }
+
+    /// Whether the survivors' data could not be compared and another attempt is worthwhile. A HashKV call
+    /// that timed out is not repeated: etcd keeps computing it and delays writes meanwhile.
+    pub fn should_compare_again(&self) -> bool {
+        let listing = self.listing();
+        let mut errors = listing.survivors().filter_map(|m| m.seen.hash_kv.error());
+        !listing.survivor_hashes().missing.is_empty()
+            && !errors.any(|error| error.kind == ProbeErrorKind::NoAnswer)
+    }
+
+    /// The target's entry in the member list.
     pub fn entry(&self) -> Option<&ListedMember> {
-        let by_url = self
-            .observation
-            .listed()
-            .map(|(listed, _)| listed)
-            .find(|listed| {
-                listed
-                    .peer_urls
-                    .iter()
-                    .any(|url| self.target.peer_urls.contains(url))
-            });
-        by_url.or_else(|| {
-            self.observation
-                .listed()
-                .map(|(listed, _)| listed)
-                .find(|listed| listed.is_started() && listed.name == self.target.name)
-        })
+        self.listing().entry()
     }
 
     /// What the list says of the target.
@@ -128,28 +132,9 @@ impl ReplacementState {
         }
     }
 
-    /// What was seen of the target through etcd's API.
+    /// The target's answers.
     pub fn target_seen(&self) -> Option<&MemberObservation> {
-        let id = self.entry().map(|entry| entry.id);
-        self.observation
-            .members
-            .iter()
-            .find(|m| id.is_some() && m.listed.as_ref().map(|l| l.id) == id)
-            .or_else(|| {
-                self.observation.members.iter().find(|m| {
-                    m.listed.is_none()
-                        && m.endpoint
-                            .as_ref()
-                            .is_some_and(|endpoint| self.is_target_endpoint(endpoint))
-                })
-            })
-    }
-
-    fn is_target_endpoint(&self, endpoint: &str) -> bool {
-        self.target
-            .client_urls
-            .iter()
-            .any(|url| url.trim_end_matches('/') == endpoint.trim_end_matches('/'))
+        Some(self.listing().member()?.seen)
     }
 
     /// What its process does: the runtime's word first, then what answers at its address.
@@ -161,27 +146,12 @@ impl ReplacementState {
             RuntimeState::CrashLooping => ProcessState::CrashLooping,
             RuntimeState::Paused => ProcessState::RunningSilent,
             // One restart says little, but the fatal end of the run before it says why it is silent.
-            RuntimeState::Running => match self.answering_state() {
-                ProcessState::RunningSilent if self.node.last_words.is_some() => {
-                    ProcessState::CrashLooping
-                }
-                state => state,
+            RuntimeState::Running => match self.view().responder(&self.target) {
+                Responder::ThisCluster => ProcessState::RunningAsMember,
+                Responder::OtherCluster => ProcessState::RunningForeign,
+                Responder::Nobody if self.node.last_words.is_some() => ProcessState::CrashLooping,
+                Responder::Nobody => ProcessState::RunningSilent,
             },
-        }
-    }
-
-    fn answering_state(&self) -> ProcessState {
-        let Some(seen) = self.target_seen() else {
-            return ProcessState::RunningSilent;
-        };
-        match header_of(seen) {
-            None => ProcessState::RunningSilent,
-            Some(header) if Some(header.cluster_id) == self.observation.cluster_id => {
-                ProcessState::RunningAsMember
-            }
-            Some(_) if is_at_port(seen, &self.target) => ProcessState::RunningForeign,
-            // What answers is a member of another cluster on the same host.
-            Some(_) => ProcessState::RunningSilent,
         }
     }
 
@@ -193,63 +163,19 @@ impl ReplacementState {
             && error.is_some_and(|error| error.kind == ProbeErrorKind::HandshakeTimeout)
     }
 
-    /// Every listed member with its health, the target included.
-    pub fn peers(&self) -> Vec<Peer<'_>> {
-        self.observation
-            .listed()
-            .map(|(listed, seen)| Peer {
-                listed,
-                seen,
-                health: member_health(&self.observation, seen),
-            })
-            .collect()
-    }
-
     /// Every listed member but the target.
-    pub fn others(&self) -> Vec<Peer<'_>> {
-        let id = self.entry().map(|entry| entry.id);
-        let mut peers = self.peers();
-        peers.retain(|peer| Some(peer.listed.id) != id);
-        peers
+    pub fn others(&self) -> Vec<MemberView<'_>> {
+        self.listing().others().cloned().collect()
     }
 
-    /// The other members whose settings cannot be seen: no engine or node showed their process, or
-    /// they stand in a file that could not be read.
-    pub fn with_hidden_settings(&self) -> Vec<String> {
-        let others = self.others();
-        let is_hidden = |peer: &&Peer<'_>| match &peer.seen.process {
-            None => true,
-            // What was read of the file takes the place of the flag that names it.
-            Some(process) => process.config.get("config-file").is_some(),
-        };
-        let hidden = others.iter().filter(is_hidden);
-        hidden
-            .map(|peer| format!("\"{}\"", peer.listed.label()))
-            .collect()
+    /// The healthy voters among them.
+    pub fn survivors(&self) -> Vec<MemberView<'_>> {
+        self.listing().survivors().cloned().collect()
     }
 
-    /// Healthy voters other than the target.
-    pub fn survivors(&self) -> Vec<Peer<'_>> {
-        let mut others = self.others();
-        others.retain(|peer| !peer.listed.is_learner && peer.health.is_healthy());
-        others
-    }
-
-    /// The target's health by etcd's word, where it is listed.
+    /// The target's health, if it is listed.
     pub fn target_health(&self) -> Option<MemberHealth> {
-        let id = self.entry()?.id;
-        self.peers()
-            .into_iter()
-            .find(|peer| peer.listed.id == id)
-            .map(|peer| peer.health)
-    }
-
-    /// Lowest version among the survivors: the cluster's version for all that matters here.
-    pub fn cluster_version(&self) -> Option<Version> {
-        self.survivors()
-            .iter()
-            .filter_map(|peer| peer.seen.version())
-            .min()
+        Some(self.view().member(self.entry()?.id)?.health.clone())
     }
 
     /// Whether the data belongs to the present entry: then it is the new member's and stays.
@@ -284,16 +210,9 @@ impl ReplacementState {
     /// lost (raft's paper, figure 2: term, vote and log are persistent state); etcd itself panics
     /// at what a leader tells it ("tocommit is out of range", raft/log.go).
     fn can_go_on(&self, entry: &ListedMember) -> bool {
-        let answers = self.target_seen().is_some_and(|seen| {
-            let status = seen.status.value().map(|status| status.header);
-            let read = seen.serializable_read.value().map(|read| read.header);
-            status.or(read).is_some_and(|header| {
-                header.member_id == entry.id
-                    && Some(header.cluster_id) == self.observation.cluster_id
-            })
-        });
-        if answers {
-            return self.node.data.in_container_layer || !self.has_wrong_data(entry.id);
+        let view = self.view();
+        if view.member(entry.id).is_some_and(|member| member.is_own) {
+            return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
             // Its log cannot be read there; it stays with the container that was made for it.
@@ -312,15 +231,6 @@ impl ReplacementState {
         }
     }
 
-    /// Whether a member's data is known to be wrong: etcd has marked it CORRUPT, or it differs from what
-    /// the majority has.
-    pub fn has_wrong_data(&self, id: MemberId) -> bool {
-        let survivors = self.survivors();
-        let alarms = survivors.iter().filter_map(|p| p.seen.alarms.value());
-        let is_marked = |alarm: &Alarm| alarm.member_id == id && alarm.kind == AlarmKind::Corrupt;
-        hashes::differs_from_majority(self, id) || alarms.flatten().any(is_marked)
-    }
-
     /// Whether the entry was added by this replacement: it is not the one that it set out to
     /// remove.
     pub fn entry_is_ours(&self) -> bool {
@@ -333,48 +243,26 @@ impl ReplacementState {
         }
     }
 
-    /// The leader by the survivors' word.
     pub fn leader(&self) -> Option<MemberId> {
-        self.survivors()
-            .iter()
-            .filter_map(|peer| peer.seen.status.value())
-            .map(|status| status.leader)
-            .find(|leader| leader.0 != 0)
+        self.listing().leader()
     }
 
-    /// The survivor with the highest applied index (then raft index): the one to take a snapshot
-    /// from.
-    pub fn most_advanced(&self) -> Option<Peer<'_>> {
-        self.survivors().into_iter().max_by_key(|peer| {
-            peer.seen
-                .status
-                .value()
-                .map(|status| (status.raft_applied_index, status.raft_index))
-        })
+    pub fn most_advanced(&self) -> Option<MemberView<'_>> {
+        self.listing().most_advanced().cloned()
     }
 
-    /// `etcdctl …` to a survivor, complete, for a person.
     pub fn etcdctl(&self, arguments: &str) -> String {
-        let to = self.most_advanced().map(|peer| peer.listed.id);
-        self.commands().etcdctl(to, arguments)
-    }
-
-    /// What takes an entry off the list; nothing where no majority stands behind that list, which is no ground
-    /// for removing anything then.
-    pub fn removal(&self, id: MemberId) -> Option<String> {
-        let is_current = self.observation.has_current_list();
-        let can_be = is_current && !self.survivors().is_empty();
-        can_be.then(|| self.etcdctl(&format!("member remove {id}")))
+        self.listing().etcdctl(arguments)
     }
 
     /// The voters beside the target that a person has to bring back: one that answers without a quorum lives,
     /// and where nobody answers it may be the way from here, so that only those count which are known to be down.
-    pub fn to_bring_back(&self) -> Vec<Peer<'_>> {
-        let is_silent = |peer: &Peer<'_>| peer.seen.status.value().is_none();
-        let is_seen = !self.peers().iter().all(is_silent);
+    pub fn to_bring_back(&self) -> Vec<MemberView<'_>> {
+        let is_silent = |peer: &MemberView<'_>| peer.seen.status.value().is_none();
+        let is_seen = !self.view().members.iter().all(is_silent);
         let mut down = self.others();
         down.retain(|peer| {
-            let is_voter = peer.listed.is_started() && !peer.listed.is_learner;
+            let is_voter = peer.is_voter() && peer.listed().is_some_and(ListedMember::is_started);
             is_voter && is_silent(peer) && (is_seen || !peer.health.is_unknown())
         });
         down
@@ -385,42 +273,9 @@ impl ReplacementState {
         Commands(&self.observation)
     }
 
-    /// Voters that the cluster has, and what is a quorum of them.
-    pub fn voters_and_quorum(&self) -> (usize, usize) {
-        let voters = self
-            .observation
-            .listed()
-            .filter(|(listed, _)| !listed.is_learner)
-            .count();
-        (voters, quorum_size(voters))
-    }
-
-    /// `--initial-cluster` for the new start: every entry of the live list, the target under its
-    /// own name even while its entry has none.
-    pub fn initial_cluster(&self) -> String {
-        let entry = self.entry().map(|entry| entry.id);
-        let mut pairs: Vec<(String, String)> = Vec::new();
-        for (listed, _) in self.observation.listed() {
-            let name = if Some(listed.id) == entry {
-                self.target.name.clone()
-            } else {
-                listed.name.clone()
-            };
-            for url in &listed.peer_urls {
-                pairs.push((name.clone(), url.clone()));
-            }
-        }
-        if entry.is_none() {
-            for url in &self.target.peer_urls {
-                pairs.push((self.target.name.clone(), url.clone()));
-            }
-        }
-        pairs.sort();
-        pairs
-            .iter()
-            .map(|(name, url)| format!("{name}={url}"))
-            .collect::<Vec<_>>()
-            .join(",")
+    /// `--initial-cluster` for the new member: the members that stay, and the target.
+    pub fn initial_cluster(&self, options: &Options) -> String {
+        initial_cluster(&self.candidate(options))
     }
 
     /// Whether the process definition is already the one of the new start: `existing`, the live
@@ -437,7 +292,7 @@ impl ReplacementState {
             && settings.get("initial-cluster-state") == Some("existing")
             && settings
                 .get("initial-cluster")
-                .is_some_and(|list| parts(list) == parts(&self.initial_cluster()))
+                .is_some_and(|list| parts(list) == parts(&initial_cluster(&self.listing())))
     }
 
     /// Whether the target is past the add: its entry is there to be joined (or is joined), and no
@@ -466,29 +321,21 @@ impl ReplacementState {
         }
         !data.member_present && !data.wal_present
     }
-
-    /// Whether this run may add a learner, by version and choice.
-    pub fn adds_learner(&self, options: &Options) -> bool {
-        let is_chosen =
-            !options.no_learner && self.cluster_version().is_some_and(learners_are_safe);
-        // A learner of a version that may not store its promotion everywhere is still better than
-        // a cluster that stands still.
-        is_chosen || (self.has_one_other_voter() && options.overrides(RefusalId::VoterBesideOne))
-    }
-
-    /// Whether one voter is left beside the target.
-    pub fn has_one_other_voter(&self) -> bool {
-        let others = self.others();
-        others.iter().filter(|peer| !peer.listed.is_learner).count() == 1
-    }
 }
 
-/// Learners exist from 3.4. In 3.5.0 to 3.5.25 a promotion may not be stored on every member, and
-/// 3.6 then refuses to start (etcd#19557 fixed in 3.5.20, #20793 in 3.5.24, #20967 in 3.5.26).
-pub fn learners_are_safe(version: Version) -> bool {
-    match version.minor_pair() {
-        (3, 4) => true,
-        (3, 5) => version >= Version::new(3, 5, 26),
-        pair => pair >= (3, 6),
-    }
+fn initial_cluster(candidate: &Candidate<'_>) -> String {
+    let target = &candidate.target;
+    let own = candidate
+        .entry()
+        .map_or(&target.peer_urls, |e| &e.peer_urls);
+    let others = candidate.others().filter_map(MemberView::listed);
+    let mut members: Vec<_> = others
+        .map(|entry| (&entry.name, &entry.peer_urls))
+        .collect();
+    members.push((&target.name, own));
+    members.sort();
+    let pairs = members
+        .iter()
+        .flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}")));
+    pairs.collect::<Vec<_>>().join(",")
 }

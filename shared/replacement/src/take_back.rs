@@ -4,10 +4,10 @@
 
 use std::rc::Rc;
 
+use super::context::{Context, StepFailure};
 use super::journal::{Event, Outcome};
 use super::refusals::Refusal;
-use super::run::Context;
-use super::steps::{StepFailure, StepId};
+use super::step_id::StepId;
 use diagnosis::model::RefusalId;
 
 impl Context<'_> {
@@ -114,14 +114,14 @@ async fn take_back(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
 async fn withdraw(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
     if !context.state.observation.has_current_list() {
         return Err(StepFailure::failed(
-            "the member list is not known to be current, so it is not known what is left to take back",
+            "cannot roll back, because no quorum confirmed the member list",
         ));
     }
     let Some(entry) = context.state.entry().cloned() else {
         if context.facts.furthest < Some(StepId::Add) {
             return Err(too_late(
                 context,
-                "the old member was removed, and a removed id never returns",
+                "the old member was already removed, and etcd never accepts its id again",
             ));
         }
         // It was taken away already, by a rollback that was cut off before it could say so.
@@ -135,7 +135,8 @@ async fn withdraw(context: &mut Context<'_>) -> Result<Outcome, StepFailure> {
             // Closed all the same: a replacement of its own begins with all refusals.
             let again = context.options.command(&format!("node {}", entry.name));
             context.printer.warning(&format!(
-                "the new member {} {reason}: where it does not come up by itself, replace it in turn with `{again}`",
+                "the new member {} is unhealthy: {reason}. If it does not recover, replace it:\n  \
+                 {again}",
                 entry.id
             ));
         }
@@ -152,7 +153,7 @@ fn too_late(context: &Context<'_>, sentence: &str) -> StepFailure {
         Refusal::new(
             RefusalId::TooLate,
             sentence,
-            "go on instead: a new member that is broken, too, is replaced in turn",
+            "Resume the replacement instead.",
         )
         .with([context.resume_command()]),
     ])

@@ -5,22 +5,8 @@
 //! more and is looked at first, while the member to be replaced is the other one's.
 
 use cluster::etcd::Endpoint;
-use diagnosis::model::{
-    ClusterId, EtcdConfig, ListSource, MemberObservation, Observation, ResponseHeader,
-};
-use diagnosis::rules::parse_initial_cluster;
-
-use super::node_view::WalIdentity;
-use super::state::Target;
-use super::target::urls;
-
-/// Who answered, if anybody.
-pub fn header_of(member: &MemberObservation) -> Option<ResponseHeader> {
-    let status = member.status.value().map(|status| status.header);
-    let reads = [&member.serializable_read, &member.linearizable_read];
-    let mut reads = reads.iter().filter_map(|read| read.value());
-    status.or_else(|| reads.next().map(|read| read.header))
-}
+use diagnosis::model::{ClusterId, ListSource, MemberObservation, Observation};
+use diagnosis::view::Target;
 
 /// The cluster that was looked at, where one of its members answered.
 pub fn answering(observation: &Observation) -> Option<ClusterId> {
@@ -39,20 +25,20 @@ pub fn having(observation: &Observation, target: &Target) -> Option<ClusterId> {
         return None;
     }
     let lists_it = |member: &&MemberObservation| {
-        let own = header_of(member).map(|header| header.member_id);
+        let own = member.header().map(|header| header.member_id);
         let list = member.member_list.value().map(Vec::as_slice);
         let mut others = list.unwrap_or_default().iter();
         others.any(|entry| Some(entry.id) != own && entry.peer_urls.iter().any(is_targets))
     };
     let lister = observation.members.iter().find(lists_it)?;
-    let cluster = header_of(lister)?.cluster_id;
+    let cluster = lister.header()?.cluster_id;
     (Some(cluster) != observation.cluster_id).then_some(cluster)
 }
 
 /// Where members of a cluster answer.
 pub fn endpoints_of(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {
     let members = observation.members.iter();
-    let members = members.filter(|m| header_of(m).is_some_and(|h| h.cluster_id == cluster));
+    let members = members.filter(|m| m.header().is_some_and(|h| h.cluster_id == cluster));
     let endpoints = members.filter_map(|member| member.endpoint.as_deref());
     endpoints
         .filter_map(|endpoint| Endpoint::parse(endpoint, true).ok())
@@ -67,56 +53,11 @@ pub fn strangers(observation: &Observation) -> Vec<Endpoint> {
         list.is_some_and(|list| list.len() > 1)
     };
     let whole = observation.members.iter().filter(is_whole);
-    let clusters = whole.filter_map(|member| Some(header_of(member)?.cluster_id));
+    let clusters = whole.filter_map(|member| Some(member.header()?.cluster_id));
     clusters
         .filter(|cluster| Some(*cluster) != observation.cluster_id)
         .flat_map(|cluster| endpoints_of(observation, cluster))
         .collect()
-}
-
-/// Whether an answer came from the port of one of the target's client URLs, as far as those are known: another
-/// cluster's member may answer on the same host.
-pub fn is_at_port(seen: &MemberObservation, target: &Target) -> bool {
-    let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
-    let asked = seen.endpoint.as_ref().and_then(port);
-    let own = &target.client_urls;
-    own.is_empty() || own.iter().any(|url| port(url) == asked)
-}
-
-/// Whether another member than the one with this identity answers as one of its cluster.
-pub fn lives(observation: &Observation, identity: WalIdentity) -> bool {
-    let headers = observation.members.iter().filter_map(header_of);
-    let mut others = headers.filter(|header| header.member_id != identity.member);
-    others.any(|header| header.cluster_id == identity.cluster)
-}
-
-/// Whom a process's own `--initial-cluster` names besides itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Company {
-    /// Nobody.
-    None,
-    /// A member of this cluster.
-    Ours,
-    /// Only others, of which this is the first one's peer URL: it was made for another cluster.
-    Strangers(String),
-}
-
-/// Whom a process was made to join.
-pub fn company(config: &EtcdConfig, observation: &Observation) -> Company {
-    let own = urls(config, "initial-advertise-peer-urls");
-    let list = config.get("initial-cluster").unwrap_or_default();
-    let mut named = parse_initial_cluster(list);
-    named.remove(config.get("name").unwrap_or_default());
-    let others = named.into_values().flatten();
-    let others: Vec<String> = others.filter(|url| !own.contains(url)).collect();
-    let mut listed = observation.listed().flat_map(|(entry, _)| &entry.peer_urls);
-    if listed.any(|url| others.contains(url)) {
-        return Company::Ours;
-    }
-    others
-        .into_iter()
-        .next()
-        .map_or(Company::None, Company::Strangers)
 }
 
 #[cfg(test)]
@@ -125,7 +66,8 @@ mod tests {
 
     use super::*;
     use crate::tests::made::{dead, healthy, state};
-    use diagnosis::model::{ListedMember, MemberId, Probe, ReadProbe};
+    use diagnosis::model::{EtcdConfig, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader};
+    use diagnosis::view::{ClusterView, InitialPeers};
 
     const EVENTS: ClusterId = ClusterId(0xe7);
 
@@ -189,12 +131,12 @@ mod tests {
         let says = |list: &str| {
             let list = format!("--initial-cluster={list}");
             let config = EtcdConfig::from_command(["etcd", "--name=etcd-n2", &list], []);
-            company(&config, &observation)
+            ClusterView::new(&observation).initial_peers(&config)
         };
         let (own, other) = ("etcd-n2=https://10.0.0.2:2382", "etcd-n1=https://10.0.0.1");
-        assert_eq!(says(own), Company::None);
-        assert_eq!(says(&format!("{own},{other}:2380")), Company::Ours);
-        let strangers = Company::Strangers("https://10.0.0.1:2382".to_owned());
+        assert_eq!(says(own), InitialPeers::None);
+        assert_eq!(says(&format!("{own},{other}:2380")), InitialPeers::Listed);
+        let strangers = InitialPeers::Unlisted("https://10.0.0.1:2382".to_owned());
         assert_eq!(says(&format!("{own},{other}:2382")), strangers);
     }
 }

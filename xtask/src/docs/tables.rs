@@ -19,9 +19,9 @@ pub fn pages() -> [Page; 3] {
 fn rules() -> String {
     let mut text = include_str!("rules_head.md").to_owned();
     let mut family = "";
-    for rule in catalogue() {
-        if rule.family != family {
-            family = rule.family;
+    for (name, rule) in catalogue() {
+        if name != family {
+            family = name;
             let _ = write!(
                 text,
                 "\n## {family}\n\n| id | usually | what | when | whose threshold |\n|---|---|---|---|---|\n"

@@ -390,8 +390,16 @@ impl Gathering {
 
     /// Fixes a revision that every member of a cluster so far has reached, and asks all for its hash.
     fn fix_hash_revisions(&mut self) {
-        let headers = self.reached.iter().filter_map(|reached| reached.header);
-        let revisions = common_revisions(headers);
+        let headers = |is_alone: bool| {
+            let members = self
+                .reached
+                .iter()
+                .filter(move |r| (r.list.len() == 1) == is_alone);
+            members.filter_map(|reached| reached.header)
+        };
+        // A member that started over alone can have the cluster's id and a long compacted revision.
+        let mut revisions = common_revisions(headers(true));
+        revisions.extend(common_revisions(headers(false)));
         for reached in self.reached.clone() {
             let cluster = reached.header.map(|header| header.cluster_id);
             if let Some(revision) = cluster.and_then(|cluster| revisions.get(&cluster)) {

@@ -83,6 +83,16 @@ fn is_outcast(own: &[&Asked], others: &[&Asked]) -> bool {
     })
 }
 
+/// Whether `alone` left the cluster of `other` but kept its id. Had it removed `other` in the regular way,
+/// it would be ahead, and `other` would have no quorum.
+fn has_split_from(alone: &Asked, other: &Asked) -> bool {
+    let revision = |asked: &Asked| asked.header().map(|header| header.revision);
+    let statuses = alone.status.value().zip(other.status.value());
+    let is_behind = revision(alone) < revision(other)
+        || statuses.is_some_and(|(a, b)| a.raft_index < b.raft_index);
+    is_outcast(&[alone], &[other]) && (is_behind || confirms(other))
+}
+
 fn lists<'a>(answers: &[&'a Asked]) -> impl Iterator<Item = &'a [ListedMember]> {
     let lists = answers.iter().filter_map(|a| a.member_list.value());
     lists.map(|(_, list)| list.as_slice())
@@ -95,6 +105,8 @@ fn confirms(answer: &Asked) -> bool {
 /// The list of the most advanced member, of those with a quorum where there are any: one that was
 /// removed while it was cut off has an old list.
 fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceList> {
+    let all = answers.clone();
+    answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
     let is_confirmed = answers.iter().any(|answer| confirms(answer));
     answers.retain(|answer| !is_confirmed || confirms(answer));
     let newest = answers.into_iter().max_by_key(|a| {

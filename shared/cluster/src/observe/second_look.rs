@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use diagnosis::model::ProbeErrorKind;
-use diagnosis::rules::list_text;
+use diagnosis::view::list_text;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::ask::timed;

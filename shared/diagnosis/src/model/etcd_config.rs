@@ -23,6 +23,14 @@ impl EtcdConfig {
         self.flags.get(flag).map(String::as_str)
     }
 
+    /// The values of a comma-separated flag.
+    pub fn urls(&self, flag: &str) -> Vec<String> {
+        let urls = self.get(flag).unwrap_or_default().split(',').map(str::trim);
+        urls.filter(|url| !url.is_empty())
+            .map(str::to_owned)
+            .collect()
+    }
+
     /// Whether a boolean flag is set to true (`--force-new-cluster`, `--force-new-cluster=true`).
     pub fn is_true(&self, flag: &str) -> bool {
         matches!(

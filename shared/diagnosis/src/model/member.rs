@@ -115,11 +115,19 @@ impl MemberObservation {
         self.status.value().and_then(|s| s.version.parse().ok())
     }
 
-    /// Whether anything of etcd's own API answered.
+    /// Who answered at its endpoint.
+    pub fn header(&self) -> Option<ResponseHeader> {
+        let read = self
+            .linearizable_read
+            .value()
+            .or(self.serializable_read.value());
+        read.map(|read| read.header)
+            .or(self.status.value().map(|status| status.header))
+    }
+
+    /// Whether any call of etcd's API was answered.
     pub fn answered(&self) -> bool {
-        self.status.value().is_some()
-            || self.serializable_read.value().is_some()
-            || self.linearizable_read.value().is_some()
+        self.header().is_some()
     }
 }
 
@@ -160,7 +168,7 @@ pub struct ReadProbe {
 }
 
 /// One alarm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alarm {
     /// The member that raised it.
     pub member_id: MemberId,
@@ -169,7 +177,7 @@ pub struct Alarm {
 }
 
 /// Alarm kinds (etcdserverpb.AlarmType).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
     /// The quota is used up.
@@ -178,6 +186,16 @@ pub enum AlarmKind {
     Corrupt,
     /// Another one.
     Other,
+}
+
+impl std::fmt::Display for AlarmKind {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::NoSpace => "NOSPACE",
+            Self::Corrupt => "CORRUPT",
+            Self::Other => "unknown",
+        })
+    }
 }
 
 /// The hash of the key space at one revision.

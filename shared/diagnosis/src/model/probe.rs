@@ -74,11 +74,6 @@ impl<T> Probe<T> {
             _ => None,
         }
     }
-
-    /// Whether it was asked at all.
-    pub fn was_tried(&self) -> bool {
-        matches!(self, Self::Failed { .. } | Self::Answered { .. })
-    }
 }
 
 /// Why a probe failed; the texts of the client crates are translated into these once.

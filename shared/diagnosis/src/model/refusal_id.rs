@@ -134,6 +134,9 @@ refusals! {
     Etcd350 "etcd-3.5.0":
         "another member runs etcd 3.5.0",
         "After a member is removed, etcd 3.5.0 panics at its next restart (etcd#13196).";
+    UnsafeRemoval "unsafe-removal" override "--even-if-unsafe-removal":
+        "another member runs etcd 3.6.0 to 3.6.3",
+        "After a member that joined as a learner is removed, these releases can panic at every restart (etcd#20340). Override it only if no learner was promoted since the last raft snapshot.";
     VersionSkew "version-skew":
         "the healthy members are more than one minor version apart",
         "etcd supports only adjacent minor versions, and only during an upgrade.";
@@ -143,6 +146,9 @@ refusals! {
     ImageTooNew "image-too-new":
         "the member's etcd is too new for the cluster",
         "Only the next minor version can join, and only after the cluster runs the patch release that the upgrade guide requires.";
+    UnsupportedFlags "unsupported-flags":
+        "the member's etcd version does not support its flags",
+        "The new member would start with the same flags and exit. The old data is probably intact.";
     ImageVersionUnknown "image-version-unknown" override "--trust-image-version":
         "the etcd version of the member could not be read",
         "An incompatible version would only be noticed after the removal.";

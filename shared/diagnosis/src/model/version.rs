@@ -26,6 +26,11 @@ impl Version {
         }
     }
 
+    /// Whether this is too far ahead of `older` to run in one cluster with it.
+    pub fn skips_a_minor_from(self, older: Self) -> bool {
+        self.minor_pair() > (older.major, older.minor.saturating_add(1))
+    }
+
     /// `(major, minor)`: what upgrade and downgrade rules compare.
     pub const fn minor_pair(self) -> (u32, u32) {
         (self.major, self.minor)

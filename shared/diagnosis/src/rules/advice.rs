@@ -1,239 +1,192 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The one place that decides whether a replacement may be advised at all.
-
-use std::collections::BTreeSet;
+//! Turns the blockers of a replacement into advice.
 
 use base::shell::quote;
+use etcd_logs::MemberState;
 
-use super::quorum::quorum_size;
-use super::{MemberView, RuleInput, parse_initial_cluster};
+use crate::blockers::Candidate;
 use crate::model::{
-    AlarmKind, Distribution, Finding, MemberHealth, ProcessKind, ProcessState, ResponseHeader,
-    Version,
+    Distribution, Finding, ProcessKind, ProcessState, Refusal, RefusalId, Version, Via,
 };
+use crate::view::{ClusterView, MemberView, Target, labels};
 
-impl RuleInput<'_> {
-    /// `kubectl etcd-replace node NAME …`, only where a replacement can lose nothing.
-    pub fn replace_command(&self, member: &MemberView<'_>) -> Option<String> {
-        if self.replacement_blocked(member).is_some() {
-            return None;
-        }
-        let (name, commands) = (member.name_to_replace(), self.commands());
-        let name = quote(&name);
-        Some(match self.node_on_its_own(member) {
-            Some(node) => {
-                let command = format!("kubectl-etcd_replace node {name} --via local");
-                // It asks before it begins.
-                let command = commands.on_node(Some(node), &command);
-                command.replacen("ssh ", "ssh -t ", 1)
-            }
-            None => commands.ours(&format!("kubectl etcd-replace node {name}")),
-        })
-    }
+/// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
+/// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
+const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
-    /// The member's node, where nothing can be done there through the API: from 1.33 on kubeadm lets the kubelet
-    /// of a control-plane node speak to the API server beside it, which is down with its etcd (the feature
-    /// `ControlPlaneKubeletLocalMode`; seen with 1.34.3).
-    fn node_on_its_own<'m>(&self, member: &MemberView<'m>) -> Option<&'m str> {
-        let kubernetes = self.observation.kubernetes.as_ref()?;
-        let version: Version = kubernetes.version.as_ref()?.parse().ok()?;
-        let is_pod = member.seen.process.as_ref()?.kind == ProcessKind::Pod;
-        let is_so = is_pod
-            && self.observation.distribution() == Some(Distribution::Kubeadm)
-            && version >= Version::new(1, 33, 0);
-        let node = member.seen.node.as_ref().filter(|_| is_so)?;
-        Some(&node.name)
-    }
+pub(super) const SSH_USER: &str = "To log in as another user, write USER@{address}.";
 
-    /// The finding with what replaces the member, or with why that must not be done now.
-    pub(super) fn advise_or_warn(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
-        match self.replacement_blocked(member) {
-            None => self.advise_replacement(finding, member),
-            Some(reason) => {
-                let then = &finding.remedy.text;
-                let text = format!("Do not replace it now: {reason}. Once that is settled: {then}");
-                finding.remedied(text)
-            }
-        }
-    }
-
-    /// The finding with the command that replaces the member, where that can lose nothing. The new
-    /// member copies the data of one that stays: where those were not compared, it says so.
+impl<'a> ClusterView<'a> {
+    /// Adds the commands that replace the member, or says why it must not be replaced yet.
     pub(super) fn advise_replacement(
         &self,
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        let Some(command) = self.replace_command(member) else {
-            return finding;
-        };
-        let own = self.procedure_for(member);
-        let stays = |m: &MemberView<'_>| m.seen.id() != member.seen.id();
-        let staying = self.own().filter(|m| m.is_voter() && stays(m)).count();
-        let unknown: Vec<_> = self
-            .not_compared()
-            .into_iter()
-            .filter(|(m, _)| stays(m))
-            .map(|(m, _)| m.label())
-            .collect();
-        if staying > 1 && !unknown.is_empty() {
-            finding.remedy.text.push_str(&format!(
-                " Whether the members that stay hold equal data was not seen (no hash of {} to \
-                 compare): check that first.",
-                unknown.join(", ")
-            ));
+        if member.listed().is_none() && !self.is_former_member(member) {
+            return finding
+                .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        match own {
-            Some(procedure) => {
-                finding.remedy.text.push_str(&format!(" {procedure}"));
-                finding
-            }
-            None => {
-                if self.node_on_its_own(member).is_some() {
-                    finding.remedy.text.push_str(
-                        " Do it on the node itself, with this program copied there: its kubelet speaks to the \
-                         API server beside it, which is down with its etcd.",
-                    );
+        if member.listed().is_some() && member.health.is_unknown() && !self.node_fails_with(member)
+        {
+            return finding.remedied(
+                "Do not replace it yet: it is unreachable and may still be running. Check its \
+                 node first.",
+            );
+        }
+        let candidate = self.candidate(member);
+        let commands = match blocker(&candidate) {
+            None => vec![self.replace_command(member, &[])],
+            Some(blocker) => match self.replace_together(&candidate) {
+                Some((text, commands)) if self.own_procedure(member).is_none() => {
+                    finding.remedy.text = text;
+                    commands
                 }
-                finding.with_command(command)
-            }
-        }
-    }
-
-    /// `kubectl etcd-replace plan NAME …`: changes nothing, and says itself what speaks against it.
-    pub fn plan_command(&self, member: &MemberView<'_>) -> String {
-        let name = member.name_to_replace();
-        self.commands()
-            .ours(&format!("kubectl etcd-replace plan {}", quote(&name)))
-    }
-
-    /// Why this member must not be replaced now; `None` where nothing speaks against it.
-    pub fn replacement_blocked(&self, member: &MemberView<'_>) -> Option<String> {
-        match (member.listed(), &member.health) {
-            (Some(_), MemberHealth::Healthy) => return Some("it is healthy".to_owned()),
-            (Some(_), MemberHealth::Unknown { .. }) => {
-                return Some("it is not known whether it still runs".to_owned());
-            }
-            (Some(_), MemberHealth::Unhealthy { .. }) => {}
-            (None, _) if self.was_meant_for_this_cluster(member) => {}
-            (None, _) => return Some("it is not in the member list".to_owned()),
-        }
-        if !self.quorum_holds() {
-            return Some(if self.is_slow() {
-                "no member confirms a read in time".to_owned()
-            } else {
-                "the cluster has no quorum".to_owned()
-            });
-        }
-        if let Some(reason) = self.holds_more(member) {
-            return Some(reason);
-        }
-        if !self.observation.has_current_list() {
-            return Some("the member list is not known to be current".to_owned());
-        }
-        let rest = self.quorum.voters - usize::from(member.is_voter());
-        if rest == 0 {
-            return Some("it is the only voter".to_owned());
-        }
-        if self.quorum.healthy_voters < quorum_size(rest) {
-            return Some(format!(
-                "too few of the other voters are known to be healthy ({} of {rest}, {} needed)",
-                self.quorum.healthy_voters,
-                quorum_size(rest)
-            ));
-        }
-        self.survivors_blocked(member)
-    }
-
-    /// A dead process that no list names, but whose own flags name a member of the list.
-    fn was_meant_for_this_cluster(&self, member: &MemberView<'_>) -> bool {
-        let Some(process) = &member.seen.process else {
-            return false;
+                // The finding about the quorum says what to do.
+                _ if blocker.id == RefusalId::QuorumLost => {
+                    return finding
+                        .remedied(format!("Do not replace it yet: {}.", blocker.sentence));
+                }
+                _ => {
+                    let Refusal {
+                        id,
+                        sentence,
+                        remedy,
+                        ..
+                    } = &blocker;
+                    let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
+                    return finding.remedied(text).with_commands(blocker.commands);
+                }
+            },
         };
-        let dead = matches!(
-            process.state,
-            ProcessState::Restarting | ProcessState::Exited | ProcessState::Created
+        if let Some(procedure) = self.own_procedure(member) {
+            return finding.remedied(procedure);
+        }
+        if self.needs_ssh(member) {
+            if self.node_fails_with(member) {
+                finding.remedy.text +=
+                    " Its node is NotReady while this member is down, so ssh is required.";
+            }
+            finding.remedy.text += &format!(" {SSH_USER}");
+        }
+        finding.with_commands(commands)
+    }
+
+    fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
+        let target = Target::of(member.listed(), member.seen.process.as_ref());
+        let mut candidate = Candidate::new(self.clone(), target);
+        // The runtime shows a crash loop as running for a moment, and a NotReady node does so forever.
+        let crashed = member
+            .log()
+            .is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
+        if candidate.process == ProcessState::Running && crashed && !member.seen.answered() {
+            candidate.process = ProcessState::Restarting;
+        }
+        candidate
+    }
+
+    /// Older releases add no member while another is down. If all unhealthy voters have lost their
+    /// data, the first replacement removes them all. Every finding shows the same sequence.
+    fn replace_together(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
+        let member = blocked.member()?;
+        let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
+        if !broken.iter().all(|m| m.has_lost_its_data()) {
+            return None;
+        }
+        broken.push(member);
+        broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
+        let (first, rest) = broken.split_first()?;
+        let mut candidate = self.candidate(first);
+        candidate.also_remove = rest.iter().map(|m| m.name_to_replace()).collect();
+        let own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
+        if blocker(&candidate).is_some() || rest.iter().any(own_blocker) {
+            return None;
+        }
+        let mut commands = vec![self.replace_command(first, &candidate.also_remove)];
+        commands.extend(rest.iter().map(|m| self.replace_command(m, &[])));
+        let text = format!(
+            "Replace {} in this order. This etcd version cannot add a member while another is \
+             down, so the first command removes all of them.",
+            labels(broken)
         );
-        let meant = process
-            .config
-            .get("initial-cluster")
-            .map(parse_initial_cluster)
-            .unwrap_or_default();
-        dead && self.listed().any(|(listed, _)| {
-            let mut urls = meant.values().flatten();
-            urls.any(|url| listed.peer_urls.contains(url))
-        })
+        Some((text, commands))
     }
 
-    /// A member of another cluster that is further than all of this one: it may be this one that was
-    /// started anew.
-    fn holds_more(&self, member: &MemberView<'_>) -> Option<String> {
-        let header = |m: &MemberView<'_>| -> Option<ResponseHeader> {
-            let read = m.seen.serializable_read.value().map(|read| read.header);
-            read.or_else(|| Some(m.seen.status.value()?.header))
-        };
-        let own = self.own().filter_map(header).map(|h| h.revision).max()?;
-        let theirs = header(member)?;
-        let is_foreign = Some(theirs.cluster_id) != self.observation.cluster_id;
-        (is_foreign && theirs.revision > own).then(|| {
+    fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> String {
+        let mut command = format!(
+            "kubectl etcd-replace node {}",
+            quote(&member.name_to_replace())
+        );
+        for name in also_remove {
+            command += &format!(" --also-remove {}", quote(name));
+        }
+        if self.needs_ssh(member) {
+            return self.commands().over_ssh(&command);
+        }
+        self.commands().ours(&command)
+    }
+
+    /// Whether the access in use cannot reach the member's node.
+    pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
+        match self.observation.access.via {
+            Via::Ssh | Via::Docker => false,
+            Via::Local => member.seen.process.is_none(),
+            _ => member.seen.process.is_none() || self.node_fails_with(member),
+        }
+    }
+
+    /// Whether the member's node drops out of Kubernetes while the member is down.
+    pub(super) fn node_fails_with(&self, member: &MemberView<'_>) -> bool {
+        let kubernetes = self.observation.kubernetes.as_ref();
+        let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
+        self.observation.distribution() == Some(Distribution::Kubeadm)
+            && version >= Some(KUBELET_LOCAL_MODE)
+            && member.seen.node.is_some()
+    }
+
+    /// The procedure of a distribution that manages etcd itself.
+    fn own_procedure(&self, member: &MemberView<'_>) -> Option<String> {
+        let process = member.seen.process.as_ref();
+        if process
+            .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed())
+        {
+            return None;
+        }
+        // Without data, a server that names no other server bootstraps (k3s pkg/etcd/etcd.go).
+        let rancher = |name: &str, port: u16, stop: &str, unit: &str| {
             format!(
-                "it holds revision {}, and the members of this cluster hold {own}: it may be the one \
-                 with the data",
-                theirs.revision
+                "Rejoin the server:\n1. Check that /etc/rancher/{name}/config.yaml has `server: \
+                 https://ANOTHER_SERVER:{port}`, the cluster's `token` and no `cluster-init`. \
+                 Otherwise the next start makes a new, empty cluster.\n2. Run `{stop}` on the \
+                 node.\n3. Run `etcdctl member remove {}` on another server.\n4. Move \
+                 /var/lib/rancher/{name}/server/db/etcd aside and start {unit}.",
+                member.id()
             )
+        };
+        Some(match self.observation.distribution()? {
+            Distribution::Rke2 => rancher("rke2", 9345, "rke2-killall.sh", "rke2-server"),
+            Distribution::K3s => rancher("k3s", 6443, "systemctl stop k3s", "k3s"),
+            Distribution::Kops => "Move the data on the member's volume aside and restart \
+                                   etcd-manager on that node."
+                .to_owned(),
+            Distribution::Operator => {
+                "Delete the pod and its volume claim, as the documentation of its operator or \
+                 chart describes."
+                    .to_owned()
+            }
+            Distribution::Kubeadm | Distribution::Kubespray | Distribution::Rke1 => return None,
+            other => format!(
+                "{} manages this member. Follow its procedure for replacing an etcd member.",
+                other.name()
+            ),
         })
     }
+}
 
-    /// What about the survivors speaks against removing anyone.
-    fn survivors_blocked(&self, target: &MemberView<'_>) -> Option<String> {
-        let target_id = target.seen.id();
-        let mut survivors = self.own().filter(|m| m.seen.id() != target_id);
-        let forced = |m: &MemberView<'_>| {
-            let process = m.seen.process.as_ref();
-            process.is_some_and(|p| p.config.is_true("force-new-cluster"))
-        };
-        if survivors.clone().any(forced) {
-            return Some(
-                "a surviving member still carries force-new-cluster: take that away first"
-                    .to_owned(),
-            );
-        }
-        if survivors.any(|m| m.seen.version() == Some(Version::new(3, 5, 0))) {
-            return Some(
-                "the others run etcd 3.5.0, which panics at its next restart after a removal: \
-                 upgrade them first"
-                    .to_owned(),
-            );
-        }
-        let mut names = self.listed().filter(|(listed, _)| listed.is_started());
-        let mut seen = BTreeSet::new();
-        if let Some((twice, _)) = names.find(|(listed, _)| !seen.insert(&listed.name)) {
-            return Some(format!(
-                "two members have the name {:?}: restart one of them under another first",
-                twice.name
-            ));
-        }
-        let alarms = self
-            .own()
-            .filter_map(|m| m.seen.alarms.value())
-            .flatten()
-            .filter(|a| Some(a.member_id) != target_id);
-        for alarm in alarms {
-            let listed = self.listed().any(|(l, _)| l.id == alarm.member_id);
-            match alarm.kind {
-                AlarmKind::NoSpace if listed => {
-                    return Some("a surviving member has raised NOSPACE: treat that first".into());
-                }
-                AlarmKind::Corrupt if listed => {
-                    return Some("a surviving member has raised CORRUPT: treat that first".into());
-                }
-                _ => {}
-            }
-        }
-        if self.hash_groups().len() > 1 {
-            return Some("the surviving members' data differ: settle that first".to_owned());
-        }
-        None
-    }
+fn blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
+    // `--watch` requests no hashes. The replacement will.
+    let has_hashes = candidate.view.observation.hash_revision.is_some();
+    let mut blockers = candidate.blockers().into_iter();
+    blockers.find(|blocker| has_hashes || blocker.id != RefusalId::HashUnknown)
 }

@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{
-    Assessment, Finding, MemberAssessment, MemberObservation, Observation, ProbeErrorKind,
-    REPORT_SCHEMA, Severity, Subject, Verdict,
+    Assessment, Finding, MemberAssessment, MemberObservation, Observation, REPORT_SCHEMA, Severity,
+    Subject, Verdict,
 };
 
 use super::explain::explain;
 use super::summary::summary;
-use super::{FAMILIES, MemberView, RuleInput, member_health};
+use super::{ClusterView, FAMILIES, member_health};
 
 /// From everything seen to one conclusion.
 pub fn assess(observation: Observation) -> Assessment {
-    let input = RuleInput::new(&observation);
+    let view = ClusterView::new(&observation);
     let mut findings = Vec::new();
     for family in FAMILIES {
-        (family.check)(&input, &mut findings);
+        (family.check)(&view, &mut findings);
     }
-    let findings = explain(&input, findings);
-    let verdict = verdict_of(&input, &findings);
-    let summary = summary(&input, verdict, &findings);
-    let quorum = input.quorum;
+    let findings = explain(&view, findings);
+    let verdict = verdict_of(&view, &findings);
+    let summary = summary(&view, verdict, &findings);
+    let quorum = view.quorum;
     let members: Vec<_> = observation
         .members
         .iter()
@@ -46,18 +46,18 @@ pub fn assess(observation: Observation) -> Assessment {
     }
 }
 
-/// The one word for these findings about this input.
-pub fn verdict_of(input: &RuleInput<'_>, findings: &[Finding]) -> Verdict {
-    if quorum_is_lost(input) {
+/// The one word for these findings about this view.
+fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
+    if view.quorum_is_lost() {
         return Verdict::QuorumLost;
     }
-    if input.is_slow() {
+    if view.is_slow() {
         return Verdict::Degraded;
     }
-    if !input.quorum_holds() {
+    if !view.quorum_holds() {
         return Verdict::Unknown;
     }
-    let all_voters_healthy = input.quorum.healthy_voters == input.quorum.voters;
+    let all_voters_healthy = view.quorum.healthy_voters == view.quorum.voters;
     let worst = findings.iter().map(|f| f.severity).max();
     match worst {
         _ if !all_voters_healthy => Verdict::Degraded,
@@ -65,28 +65,6 @@ pub fn verdict_of(input: &RuleInput<'_>, findings: &[Finding]) -> Verdict {
         Some(Severity::Warning) => Verdict::Warning,
         Some(Severity::Info) | None => Verdict::Healthy,
     }
-}
-
-/// Whether it is known that no quorum works. Unknown members may: they are not counted as dead,
-/// unless a living member itself says that it has no leader. Late answers are no lost quorum.
-pub(super) fn quorum_is_lost(input: &RuleInput<'_>) -> bool {
-    let quorum = &input.quorum;
-    if quorum.voters == 0 || quorum.healthy_voters > 0 || input.is_slow() {
-        return false;
-    }
-    quorum.unknown_voters < quorum.quorum || input.own().any(says_no_leader)
-}
-
-fn says_no_leader(member: &MemberView<'_>) -> bool {
-    let status = member.seen.status.value();
-    let no_leader_in_status = status.is_some_and(|s| s.leader.0 == 0);
-    let read = member.seen.linearizable_read.error();
-    let no_leader_on_read = read.is_some_and(|e| {
-        // etcd's own patience is over: that alone says nothing of a leader that the status names.
-        let is_late = e.message.contains("request timed out") && status.is_some();
-        e.kind == ProbeErrorKind::NoLeader && !is_late
-    });
-    member.is_voter() && (no_leader_in_status || no_leader_on_read)
 }
 
 /// The first, hence worst, finding about a member.

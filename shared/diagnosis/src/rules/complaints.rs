@@ -4,16 +4,16 @@
 
 use etcd_logs::Finding as LogFinding;
 
-use super::log_reading::is_complaint;
-use super::{MemberView, RuleInput, rank};
+use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
+use crate::view::log_reading::is_complaint;
 
 /// Lines of other members that one finding shows; all of them say the same.
 const MOST_LINES: usize = 2;
 
 /// Puts the healthy members' complaints about a sick one under that one's finding.
-pub(super) fn attach_complaints(input: &RuleInput<'_>, findings: &mut [Finding]) {
-    let sick: Vec<_> = input
+pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    let sick: Vec<_> = view
         .listed()
         .filter(|(_, m)| !m.health.is_healthy())
         .map(|(_, m)| m)
@@ -25,7 +25,7 @@ pub(super) fn attach_complaints(input: &RuleInput<'_>, findings: &mut [Finding])
             .find(|f| f.subject == subject && f.rank >= rank::SYMPTOM);
         let Some(finding) = finding else { continue };
         let mut lines = 0;
-        for (witness, complaint) in complaints(input, member) {
+        for (witness, complaint) in complaints(view, member) {
             if !is_about(complaint, member, sick.len() == 1) {
                 continue;
             }
@@ -43,15 +43,14 @@ pub(super) fn attach_complaints(input: &RuleInput<'_>, findings: &mut [Finding])
 
 /// The complaints of all others that are alive.
 fn complaints<'a>(
-    input: &'a RuleInput<'_>,
+    view: &'a ClusterView<'_>,
     about: &MemberView<'_>,
 ) -> Vec<(&'a MemberView<'a>, &'a LogFinding)> {
     let about = about.subject();
-    input
-        .members
+    view.members
         .iter()
         .filter(|m| m.seen.answered() && m.subject() != about)
-        .filter_map(|m| m.log.as_ref().map(|log| (m, log)))
+        .filter_map(|m| m.log().map(|log| (m, log)))
         .flat_map(|(m, log)| log.everything().map(move |f| (m, f)))
         .filter(|(_, f)| is_complaint(f, true))
         .collect()

@@ -5,60 +5,65 @@
 use std::cmp::Reverse;
 
 use crate::model::{Finding, Subject};
+use crate::view::log_reading::MEMBER_REMOVED;
 
 use super::complaints::attach_complaints;
-use super::{RuleInput, rank};
+use super::family::{
+    alarms, consistency, disk, health_pages, kubernetes, learners, leftovers, load, membership,
+    quorum_loss, reachability, space,
+};
+use super::{ClusterView, rank};
 
 /// How much evidence one finding shows; the rest would bury the point.
 const MOST_EVIDENCE: usize = 8;
 
 /// Whatever they are about: where the first is found, the second only follows from it.
 const FOLLOWS: &[(&str, &str)] = &[
-    ("quorum-lost", "no-leader"),
-    ("quorum-lost", "leaders-differ"),
-    ("quorum-lost", "terms-differ"),
-    ("quorum-lost", "health-page"),
-    ("quorum-lost", "readyz-page"),
-    ("quorum-lost", "no-quorum-read"),
-    ("quorum-lost", "api-server-down"),
-    ("quorum-lost", "applied-lag"),
-    ("cluster-slow", "no-quorum-read"),
-    ("cluster-slow", "health-page"),
-    ("cluster-slow", "readyz-page"),
-    ("cluster-slow", "api-server-down"),
-    ("no-leader", "leaders-differ"),
-    ("no-leader", "health-page"),
-    ("no-leader", "readyz-page"),
-    ("hash-mismatch", "alarm-corrupt"),
-    ("hash-mismatch", "health-page"),
-    ("hash-mismatch", "readyz-page"),
-    ("alarm-corrupt", "health-page"),
-    ("alarm-corrupt", "readyz-page"),
-    ("alarm-nospace", "health-page"),
-    ("alarm-nospace", "readyz-page"),
-    ("alarm-nospace", "db-near-quota"),
-    ("alarm-nospace", "db-fragmented"),
-    ("member-unstarted", "even-voters"),
-    ("member-removed", "even-voters"),
-    ("learner-stalled", "even-voters"),
-    ("member-removed", "node-without-member"),
-    ("force-new-cluster-left", "member-removed"),
-    ("disk-slow", "disk-commit-slow"),
-    ("disk-slow", "slow-applies"),
-    ("disk-slow", "heartbeats-missed"),
-    ("disk-slow", "leader-changes"),
-    ("disk-slow", "proposals-pending"),
-    ("disk-slow", "proposals-failed"),
+    (quorum_loss::LOST.id, consistency::NO_LEADER.id),
+    (quorum_loss::LOST.id, consistency::LEADERS.id),
+    (quorum_loss::LOST.id, consistency::TERMS.id),
+    (quorum_loss::LOST.id, health_pages::HEALTH.id),
+    (quorum_loss::LOST.id, health_pages::READYZ.id),
+    (quorum_loss::LOST.id, reachability::NO_QUORUM_READ.id),
+    (quorum_loss::LOST.id, kubernetes::API_DOWN.id),
+    (quorum_loss::LOST.id, consistency::APPLIED_LAG.id),
+    (quorum_loss::SLOW.id, reachability::NO_QUORUM_READ.id),
+    (quorum_loss::SLOW.id, health_pages::HEALTH.id),
+    (quorum_loss::SLOW.id, health_pages::READYZ.id),
+    (quorum_loss::SLOW.id, kubernetes::API_DOWN.id),
+    (consistency::NO_LEADER.id, consistency::LEADERS.id),
+    (consistency::NO_LEADER.id, health_pages::HEALTH.id),
+    (consistency::NO_LEADER.id, health_pages::READYZ.id),
+    (consistency::HASH.id, alarms::CORRUPT.id),
+    (consistency::HASH.id, health_pages::HEALTH.id),
+    (consistency::HASH.id, health_pages::READYZ.id),
+    (alarms::CORRUPT.id, health_pages::HEALTH.id),
+    (alarms::CORRUPT.id, health_pages::READYZ.id),
+    (alarms::NOSPACE.id, health_pages::HEALTH.id),
+    (alarms::NOSPACE.id, health_pages::READYZ.id),
+    (alarms::NOSPACE.id, space::QUOTA.id),
+    (alarms::NOSPACE.id, space::FRAGMENTED.id),
+    (membership::UNSTARTED.id, membership::EVEN.id),
+    (MEMBER_REMOVED, membership::EVEN.id),
+    (learners::STALLED.id, membership::EVEN.id),
+    (MEMBER_REMOVED, membership::NO_MEMBER.id),
+    (leftovers::FORCE_NEW.id, MEMBER_REMOVED),
+    (disk::SLOW.id, disk::COMMIT_SLOW.id),
+    (disk::SLOW.id, load::SLOW_APPLIES.id),
+    (disk::SLOW.id, load::HEARTBEATS.id),
+    (disk::SLOW.id, load::LEADER_CHANGES.id),
+    (disk::SLOW.id, load::PENDING.id),
+    (disk::SLOW.id, load::FAILED.id),
 ];
 
 /// Folds, then sorts: worst first, and the same whatever order the members were observed in.
-pub(super) fn explain(input: &RuleInput<'_>, findings: Vec<Finding>) -> Vec<Finding> {
+pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     let mut findings = merge_same(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
     fold_following(&mut findings);
-    fold_nodes(input, &mut findings);
-    attach_complaints(input, &mut findings);
+    fold_nodes(view, &mut findings);
+    attach_complaints(view, &mut findings);
     for finding in &mut findings {
         tidy(finding);
     }
@@ -126,14 +131,14 @@ fn fold_following(findings: &mut Vec<Finding>) {
 }
 
 /// A node in trouble is part of the explanation of a broken member on it.
-fn fold_nodes(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
+fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut index = 0;
     while let Some(finding) = findings.get(index) {
         let Subject::Node { name } = &finding.subject else {
             index += 1;
             continue;
         };
-        let member = input
+        let member = view
             .members
             .iter()
             .filter(|m| !m.health.is_healthy())

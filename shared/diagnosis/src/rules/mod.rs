@@ -1,46 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The rules: from an observation to findings and one assessment, pure functions.
-//!
-//! [`assess`] is the way in. A rule lives in one file per family under `family/`, and every
-//! family is one line of [`FAMILIES`].
+//! The rules, which turn a view of the cluster into findings. [`assess`] is the entry point.
 
 mod advice;
 mod assess;
-mod catalogue;
-mod commands;
 mod complaints;
-mod etcd_ids;
 mod explain;
-mod families;
 mod family;
-mod health;
 mod histogram;
-mod input;
-mod log_reading;
-mod procedure;
-mod quorum;
-mod reconfigure;
 mod rule;
 mod summary;
-mod urls;
-
-pub use assess::{assess, verdict_of};
-pub use catalogue::{Entry, catalogue, entry};
-pub use commands::Commands;
-pub use etcd_ids::{BootstrapIds, bootstrap_ids, cluster_id, parse_initial_cluster};
-pub use families::{FAMILIES, Family};
-pub use family::membership::list_text;
-pub use health::member_health;
-pub use input::{MemberView, RuleInput};
-pub use log_reading::LogReading;
-
-pub use quorum::{followed_leader, quorum_facts, quorum_size, tolerance};
-pub use reconfigure::{
-    Refusal, Voter, removal_keeps_quorum, voters_of, would_add_be_accepted,
-    would_promote_be_accepted, would_remove_be_accepted,
-};
-pub use rule::{Rule, rank};
-
 #[cfg(test)]
 mod tests;
+
+pub use assess::assess;
+pub use rule::{Rule, rank};
+
+pub use crate::commands::Commands;
+use crate::model::Finding;
+use crate::view::{ClusterView, MemberView};
+pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
+
+/// One family of rules: what it can find, and how.
+pub(crate) struct Family {
+    /// Its name, as docs/reference/rules.md heads it.
+    name: &'static str,
+    /// Its rules.
+    rules: &'static [Rule],
+    /// Looks at the view and adds what it finds.
+    check: fn(&ClusterView<'_>, &mut Vec<Finding>),
+}
+
+/// Every family; one line each. The order does not matter to the result.
+const FAMILIES: &[Family] = &[
+    family::quorum_loss::FAMILY,
+    family::logs::FAMILY,
+    family::identity::FAMILY,
+    family::process::FAMILY,
+    family::reachability::FAMILY,
+    family::access::FAMILY,
+    family::membership::FAMILY,
+    family::learners::FAMILY,
+    family::leftovers::FAMILY,
+    family::safeguards::FAMILY,
+    family::consistency::FAMILY,
+    family::alarms::FAMILY,
+    family::space::FAMILY,
+    family::disk::FAMILY,
+    family::load::FAMILY,
+    family::certificates::FAMILY,
+    family::versions::FAMILY,
+    family::clock::FAMILY,
+    family::kubernetes::FAMILY,
+    family::pods::FAMILY,
+    family::manifests::FAMILY,
+    family::health_pages::FAMILY,
+];
+
+/// Every rule, with the name of its family.
+pub fn catalogue() -> impl Iterator<Item = (&'static str, &'static Rule)> {
+    FAMILIES
+        .iter()
+        .flat_map(|family| family.rules.iter().map(|rule| (family.name, rule)))
+}

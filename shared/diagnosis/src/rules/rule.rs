@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
 use crate::model::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
 
 /// How well a finding explains: bands of [`Finding::rank`].
@@ -71,6 +74,20 @@ impl Finding {
             text: text.into(),
         });
         self
+    }
+
+    /// With one piece of evidence for each group of members that report the same value.
+    pub(crate) fn shown_by_groups<K: Display>(
+        self,
+        source: &str,
+        groups: BTreeMap<K, Vec<&str>>,
+    ) -> Self {
+        groups.into_iter().fold(self, |finding, (value, members)| {
+            finding.shown_by(
+                format!("{source} of {}", members.join(", ")),
+                value.to_string(),
+            )
+        })
     }
 
     /// With another severity than the rule's usual one.

@@ -2,37 +2,43 @@
 
 use crate::model::{Finding, Severity, Verdict};
 
-use super::{MemberView, RuleInput};
+use super::{ClusterView, MemberView};
 
 /// One sentence for a person at three in the morning.
-pub(super) fn summary(input: &RuleInput<'_>, verdict: Verdict, findings: &[Finding]) -> String {
+pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Finding]) -> String {
+    if let Some(split) = findings
+        .first()
+        .filter(|f| f.id == super::family::identity::SPLIT.id)
+    {
+        return format!("{}: {}", split.title, split.cause);
+    }
     match verdict {
-        Verdict::Healthy => format!("{}; {}", all_healthy(input), survives(input)),
+        Verdict::Healthy => format!("{}; {}", all_healthy(view), survives(view)),
         Verdict::Warning => format!(
             "{}; {}; {}",
-            all_healthy(input),
-            survives(input),
+            all_healthy(view),
+            survives(view),
             need_a_look(findings)
         ),
-        Verdict::Degraded => degraded(input, findings),
-        Verdict::QuorumLost => quorum_lost(input),
-        Verdict::Unknown => unknown(input),
+        Verdict::Degraded => degraded(view, findings),
+        Verdict::QuorumLost => quorum_lost(view),
+        Verdict::Unknown => unknown(view),
     }
 }
 
-fn all_healthy(input: &RuleInput<'_>) -> String {
-    match input.quorum.voters {
-        1 => "the one member is healthy".to_owned(),
+fn all_healthy(view: &ClusterView<'_>) -> String {
+    match view.quorum.voters {
+        1 => "the only member is healthy".to_owned(),
         n => format!("all {n} voting members are healthy"),
     }
 }
 
 /// "the cluster survives …", from the tolerance.
-fn survives(input: &RuleInput<'_>) -> String {
-    match input.quorum.tolerance {
-        i64::MIN..=0 => "the cluster survives no further failure".to_owned(),
-        1 => "the cluster survives one more failure".to_owned(),
-        n => format!("the cluster survives {n} more failures"),
+fn survives(view: &ClusterView<'_>) -> String {
+    match view.quorum.tolerance {
+        i64::MIN..=0 => "the cluster cannot tolerate another failure".to_owned(),
+        1 => "the cluster can tolerate one failure".to_owned(),
+        n => format!("the cluster can tolerate {n} failures"),
     }
 }
 
@@ -42,21 +48,20 @@ fn need_a_look(findings: &[Finding]) -> String {
         .filter(|f| f.severity >= Severity::Warning)
         .count();
     match count {
-        1 => "one thing needs a look".to_owned(),
-        n => format!("{n} things need a look"),
+        1 => "one finding needs attention".to_owned(),
+        n => format!("{n} findings need attention"),
     }
 }
 
-fn degraded(input: &RuleInput<'_>, findings: &[Finding]) -> String {
-    let voters = input.quorum.voters;
-    if input.is_slow() {
+fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
+    let voters = view.quorum.voters;
+    if view.is_slow() {
         return format!(
-            "the cluster is too slow: most of its {voters} voting members follow a leader, and no read \
-             is confirmed in time"
+            "the cluster of {voters} members has a leader but is too slow to serve reads"
         );
     }
-    let down = voters_where(input, |m| !m.health.is_healthy() && !m.health.is_unknown());
-    let unknown = voters_where(input, |m| m.health.is_unknown());
+    let down = voters_where(view, |m| !m.health.is_healthy() && !m.health.is_unknown());
+    let unknown = voters_where(view, |m| m.health.is_unknown());
     let mut parts = Vec::new();
     if !down.is_empty() {
         parts.push(format!(
@@ -68,7 +73,7 @@ fn degraded(input: &RuleInput<'_>, findings: &[Finding]) -> String {
     }
     if !unknown.is_empty() {
         parts.push(format!(
-            "{} of {voters} members cannot be reached or told about ({}), which does not mean dead",
+            "the state of {} of {voters} members is unknown ({})",
             unknown.len(),
             unknown.join(", ")
         ));
@@ -77,22 +82,21 @@ fn degraded(input: &RuleInput<'_>, findings: &[Finding]) -> String {
         let worst = findings.first().map_or("", |f| f.title.as_str());
         return format!(
             "every voting member answers, but {worst}; {}",
-            survives(input)
+            survives(view)
         );
     }
     format!(
-        "{}; the cluster still has quorum and {}",
+        "{}; the cluster has quorum and {}",
         parts.join(" and "),
-        survives(input).trim_start_matches("the cluster ")
+        survives(view).trim_start_matches("the cluster ")
     )
 }
 
-fn quorum_lost(input: &RuleInput<'_>) -> String {
-    let quorum = &input.quorum;
-    let alive = voters_where(input, |m| m.seen.answered());
+fn quorum_lost(view: &ClusterView<'_>) -> String {
+    let quorum = &view.quorum;
+    let alive = voters_where(view, |m| m.is_own);
     let mut text = format!(
-        "quorum is lost: {} of {} voting members answer, {} must agree; \
-         no writes and no consistent reads until then",
+        "quorum is lost: {} of {} voting members answer, and {} must agree; etcd rejects writes",
         alive.len(),
         quorum.voters,
         quorum.quorum
@@ -104,38 +108,33 @@ fn quorum_lost(input: &RuleInput<'_>) -> String {
             ""
         };
         text.push_str(&format!(
-            " ({} cannot be reached from here and may live{together})",
+            " ({} unreachable, which may be running{together})",
             quorum.unknown_voters
         ));
     }
     text
 }
 
-fn unknown(input: &RuleInput<'_>) -> String {
-    if input.members.is_empty() {
-        return "no etcd member was found, so nothing can be told".to_owned();
+fn unknown(view: &ClusterView<'_>) -> String {
+    if view.members.is_empty() {
+        return "no etcd member was found".to_owned();
     }
-    if input.members.iter().any(|m| m.seen.answered()) {
-        return "something answers, but not enough to tell whether the cluster has a quorum"
-            .to_owned();
+    if view.members.iter().any(|m| m.seen.answered()) {
+        return "too few members answer to tell whether the cluster has a quorum".to_owned();
     }
-    let noun = if input.observation.listed().next().is_some() {
+    let noun = if view.observation.listed().next().is_some() {
         "members"
     } else {
         "endpoints or processes"
     };
-    format!(
-        "none of the {} {noun} answered, so nothing can be told about the cluster",
-        input.members.len()
-    )
+    format!("none of the {} {noun} answered", view.members.len())
 }
 
 fn voters_where<'a>(
-    input: &'a RuleInput<'_>,
+    view: &'a ClusterView<'_>,
     keep: impl Fn(&MemberView<'_>) -> bool,
 ) -> Vec<&'a str> {
-    input
-        .members
+    view.members
         .iter()
         .filter(|m| m.is_voter() && keep(m))
         .map(|m| m.label())

@@ -4,7 +4,7 @@ use diagnosis::model::MemberId;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::steps::StepId;
+use crate::step_id::StepId;
 
 /// One line of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
 
 use super::event::{Entry, Event};
-use crate::node::Saved;
+use crate::node_view::Saved;
 
 /// File name of the journal proper.
 pub const JOURNAL: &str = "journal.jsonl";

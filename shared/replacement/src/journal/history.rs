@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::event::{Entry, Event, Outcome};
 use super::folder::{JOURNAL, JournalError};
-use crate::steps::StepId;
+use crate::step_id::StepId;
 
 /// Name and version of the JSON shape of `history`.
 pub const HISTORY_SCHEMA: &str = "kubectl-etcd/replace-history/v1";

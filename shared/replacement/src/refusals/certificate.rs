@@ -3,34 +3,57 @@
 use cluster::etcd::Endpoint;
 use diagnosis::model::RefusalId;
 use jiff::Timestamp;
+use rustls::CertificateError::{
+    BadSignature, UnknownIssuer, UnsupportedSignatureAlgorithmForPublicKeyContext,
+};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Refusal;
 use crate::node_view::OwnCertificate;
-use crate::options::Options;
+
 use crate::state::ReplacementState;
 
-/// What the member shows to others, by its handshakes where it lives, and by its files, which tell it
-/// of a dead one, too.
-pub(super) fn check(state: &ReplacementState, _: &Options) -> Option<Refusal> {
-    let why = shown(state).or_else(|| {
-        let certificates = &state.node.data.certificates;
-        certificates.iter().find_map(|own| fault(own, state))
-    })?;
+/// Checks the certificate files, which can be read even if the member is down.
+pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
+    let mut certificates = state.node.data.certificates.iter();
+    let why = certificates.find_map(|own| fault(own, state).or_else(|| other_ca(own, state)))?;
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!(
-            "the certificate of \"{}\" is not good: {why}",
+            "the certificate of {} is not valid: {why}",
             state.target.name
         ),
         &*state.node.words.certificates,
     ))
 }
 
-fn shown(state: &ReplacementState) -> Option<String> {
-    let seen = state.target_seen()?;
-    let probes = [&seen.peer_tls, &seen.client_tls];
-    let mut shown = probes.iter().filter_map(|probe| probe.value());
-    shown.find_map(|tls| tls.verified.clone().err())
+/// Applies only if the CA in use is known to be the survivors' CA for the same port.
+fn other_ca(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {
+    let settings = &state.node.settings;
+    let has_peer_ca = own.setting == "peer-cert-file"
+        && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
+    let survivor = state.most_advanced()?.seen;
+    let tls = if has_peer_ca {
+        &survivor.peer_tls
+    } else {
+        &survivor.client_tls
+    };
+    tls.value()?.verified.as_ref().ok()?;
+    let chain: Vec<_> = own
+        .chain
+        .iter()
+        .cloned()
+        .map(CertificateDer::from)
+        .collect();
+    let (leaf, rest) = chain.split_first()?;
+    // The issuer is verified before the name, which `fault` checks.
+    let (ca, name) = (state.ca.as_ref()?, ServerName::try_from("localhost").ok()?);
+    match ca.verify_server_cert(leaf, rest, &name, &[], UnixTime::now()) {
+        Err(rustls::Error::InvalidCertificate(
+            UnknownIssuer | BadSignature | UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        )) => Some(format!("{} is not signed by the cluster's CA", own.path)),
+        _ => None,
+    }
 }
 
 fn fault(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {

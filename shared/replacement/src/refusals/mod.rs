@@ -1,38 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks whether a replacement may proceed.
+//! The cluster's blockers, and the refusals that need facts from the target's node.
 
-mod another_cluster;
 mod certificate;
-mod cluster;
-mod data;
 mod node;
-mod quorum;
 mod target;
-mod versions;
 
 pub use diagnosis::model::{Refusal, RefusalId};
 
 use crate::options::Options;
 use crate::state::ReplacementState;
 
-type Check = fn(&ReplacementState, &Options) -> Option<Refusal>;
-
 /// All refusals that apply, with the overridden ones marked.
 pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
-    let checks = [
-        quorum::CHECKS,
-        target::CHECKS,
-        cluster::CHECKS,
-        data::CHECKS,
-        versions::CHECKS,
-        node::CHECKS,
+    let candidate = state.candidate(options);
+    let mut found: Vec<_> = [
+        target::check(state, &candidate),
+        node::another_run(state, options),
+        node::version(state, &candidate),
+        node::unsupported_flags(state),
+        node::no_room(state),
+        certificate::check(state),
     ]
-    .concat();
-    let mut found: Vec<_> = checks
-        .iter()
-        .filter_map(|check| check(state, options))
-        .collect();
+    .into_iter()
+    .flatten()
+    .collect();
+    // If both find the same fault, the node has the more specific message.
+    found.extend(candidate.blockers());
+    found.sort_by_key(|refusal| refusal.id);
+    found.dedup_by_key(|refusal| refusal.id);
     for obstacle in &state.node.obstacles {
         // Some obstacles concern only one step, and no longer matter once it is done.
         let is_past = match obstacle.refusal {
@@ -49,6 +45,9 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
         }
     }
     for refusal in &mut found {
+        if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
+            refusal.commands.push(state.node.words.unfreeze.clone());
+        }
         refusal.overridden = refusal.override_flag.is_some() && options.overrides(refusal.id);
     }
     found

@@ -134,6 +134,7 @@ impl Rehearsal {
     pub async fn open(&self) -> Result<Opened, ShownError> {
         let options = Options {
             overridden: Vec::new(),
+            also_remove: Vec::new(),
             no_learner: self.wishes.no_learner,
             runs: Some(self.folder.join("runs")),
             snapshot_dir: self.folder.join("snapshots"),

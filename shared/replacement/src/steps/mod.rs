@@ -1,26 +1,68 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of a replacement: one file each, and the list of them in `list.rs`.
+//! The steps of a replacement.
 
-mod add;
-mod list;
-mod lock;
-mod move_leader;
-mod observe;
-mod recreate;
-mod remove;
-mod save;
-mod set_aside;
+mod join;
+mod prepare;
+mod retire;
 mod snapshot;
-mod step;
-mod stop;
 mod verify;
-mod wait;
 
-pub use list::ALL;
+use async_trait::async_trait;
 pub use snapshot::default_folder as default_snapshot_folder;
-pub use step::{Facts, Step, StepFailure, StepId, StepText};
 #[cfg(test)]
-pub(super) use verify::{fault, stale_alarms};
-#[cfg(test)]
-pub(super) use wait::awaited;
+pub(super) use {
+    join::awaited,
+    verify::{fault, stale_alarms},
+};
+
+use crate::context::Context;
+pub use crate::context::{Facts, StepFailure};
+use crate::node::MemberManager;
+use crate::options::Options;
+use crate::state::ReplacementState;
+pub use crate::step_id::StepId;
+
+/// Every step, in order.
+pub(crate) const ALL: [&dyn Step; 12] = [
+    &prepare::Observe,
+    &prepare::Lock,
+    &prepare::MoveLeader,
+    &snapshot::Snapshot,
+    &prepare::Save,
+    &retire::Stop,
+    &retire::Remove,
+    &retire::SetAside,
+    &join::Add,
+    &join::Recreate,
+    &join::Wait,
+    &verify::Verify,
+];
+
+pub(crate) struct PlanInput<'a> {
+    pub state: &'a ReplacementState,
+    pub facts: &'a Facts,
+    pub options: &'a Options,
+    pub node: &'a dyn MemberManager,
+}
+
+/// A step as the plan shows it.
+#[derive(Default)]
+pub(crate) struct StepText {
+    pub effect: String,
+    /// The equivalent manual commands.
+    pub commands: Vec<String>,
+}
+
+/// A step detects from the observed state whether it is done, so resuming needs no code of its own.
+#[async_trait(?Send)]
+pub(crate) trait Step: Sync {
+    fn id(&self) -> StepId;
+
+    fn is_done(&self, state: &ReplacementState, facts: &Facts, options: &Options) -> bool;
+
+    fn describe(&self, input: PlanInput<'_>) -> StepText;
+
+    /// Safe to repeat after an interruption at any point.
+    async fn run(&self, context: &mut Context<'_>) -> Result<(), StepFailure>;
+}

@@ -5,18 +5,17 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use base::error::ShownError;
 use cli::system::{free_bytes, make_private_folder, private_file};
 use db_report::{CheckOptions, DbReport, SnapshotVerifier, Verdict, check_file};
 use diagnosis::model::RefusalId;
-use futures_util::future::LocalBoxFuture;
 
-use super::step::{Facts, Step, StepFailure, StepId, StepText};
+use super::{Facts, PlanInput, Step, StepFailure, StepId, StepText};
+use crate::context::Context;
 use crate::journal::Event;
-use crate::node::MemberManager;
 use crate::options::Options;
 use crate::refusals::Refusal;
-use crate::run::Context;
 use crate::state::ReplacementState;
 
 /// How long a survivor may take from one part of the stream to the next.
@@ -25,6 +24,7 @@ const PART_DEADLINE: Duration = Duration::from_secs(60);
 /// Step 4.
 pub struct Snapshot;
 
+#[async_trait(?Send)]
 impl Step for Snapshot {
     fn id(&self) -> StepId {
         StepId::Snapshot
@@ -36,10 +36,12 @@ impl Step for Snapshot {
 
     fn describe(
         &self,
-        state: &ReplacementState,
-        facts: &Facts,
-        options: &Options,
-        _: &dyn MemberManager,
+        PlanInput {
+            state,
+            facts,
+            options,
+            ..
+        }: PlanInput<'_>,
     ) -> StepText {
         let Some(from) = state.most_advanced() else {
             return StepText::default();
@@ -48,22 +50,18 @@ impl Step for Snapshot {
         let bytes = from.seen.status.value().map_or(0, |s| s.db_size_bytes);
         StepText {
             effect: format!(
-                "streams a snapshot of \"{}\", the most advanced healthy member, to \"{}\" \
-                 (about {} MB), verifies its sha256 and checks every page; nothing that lasts is \
-                 done before that",
-                from.listed.label(),
+                "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every \
+                 page.",
+                from.label(),
                 file.display(),
                 bytes / 1_000_000
             ),
-            commands: state.commands().snapshot(Some(from.listed.id), &file),
+            commands: state.commands().snapshot(Some(from.id()), &file),
         }
     }
 
-    fn run<'a>(
-        &'a self,
-        context: &'a mut Context<'_>,
-    ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
-        Box::pin(take(context))
+    async fn run(&self, context: &mut Context<'_>) -> Result<(), StepFailure> {
+        take(context).await
     }
 }
 
@@ -78,7 +76,7 @@ async fn take(context: &mut Context<'_>) -> Result<(), StepFailure> {
     let from = from.and_then(|peer| {
         let bytes = peer.seen.status.value().map_or(0, |s| s.db_size_bytes);
         let bytes = u64::try_from(bytes).unwrap_or(0);
-        Some((peer.listed.label(), peer.seen.endpoint.clone()?, bytes))
+        Some((peer.label().to_owned(), peer.seen.endpoint.clone()?, bytes))
     });
     let Some((label, endpoint, expected)) = from else {
         return Err(StepFailure::failed(
@@ -191,7 +189,7 @@ fn refuse_without_room(folder: &Path, needed: u64) -> Result<(), StepFailure> {
             needed / 1_000_000
         ),
         format!(
-            "name a folder with more room with `--snapshot-dir FOLDER`{}",
+            "Choose a directory with more space with `--snapshot-dir DIRECTORY`{}.",
             earlier(folder)
         ),
     ))
@@ -211,7 +209,7 @@ fn earlier(folder: &Path) -> String {
         return String::new();
     }
     format!(
-        ", or remove what you no longer need of the {} earlier snapshots there ({} MB)",
+        ", or delete some of the {} older snapshots there ({} MB)",
         sizes.len(),
         sizes.iter().sum::<u64>() / 1_000_000
     )
@@ -221,7 +219,7 @@ fn unwritable(path: &Path, error: std::io::Error) -> StepFailure {
     refused(
         RefusalId::SnapshotFailed,
         format!("cannot write \"{}\": {error}", path.display()),
-        "name a folder that can be written with `--snapshot-dir FOLDER`".to_owned(),
+        "Choose a writable directory with `--snapshot-dir DIRECTORY`.".to_owned(),
     )
 }
 
@@ -229,7 +227,7 @@ fn failed(from: &str, error: &ShownError) -> StepFailure {
     refused(
         RefusalId::SnapshotFailed,
         format!("the snapshot of \"{from}\" failed: {}", error.message()),
-        "look at that member with `kubectl etcd-health`, then try again".to_owned(),
+        "Check that member with `kubectl etcd-health`, then try again.".to_owned(),
     )
 }
 
@@ -244,7 +242,8 @@ fn damaged(from: &str, part: &Path, report: &DbReport) -> StepFailure {
         RefusalId::SnapshotDamaged,
         format!("the snapshot of \"{from}\" failed its check: {what}"),
         format!(
-            "that member's database is broken, too: see `kubectl etcd-health db {}`",
+            "That member's database may also be corrupt. For details, run:\n  kubectl etcd-health \
+             db {}",
             part.display()
         ),
     )

@@ -1,29 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeSet;
-
+use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::model::{Alarm, AlarmKind, RefusalId};
-use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 
-use super::step::{Facts, Step, StepFailure, StepId, StepText};
+use super::{Facts, PlanInput, Step, StepFailure, StepId, StepText};
 use crate::api_server;
-use crate::hashes::{self, Agreement};
+
+use crate::context::Context;
 use crate::journal::Event;
-use crate::node::MemberManager;
 use crate::options::Options;
 use crate::patience::Patience;
-use crate::run::Context;
 use crate::state::ReplacementState;
 
 /// How many seconds and times it is looked again: a leader may just be changing, or the new member serves
-/// clients late (see [`wait`](super::wait)).
+/// clients late (see `awaited`).
 const SECONDS: u32 = 30;
 
 /// Step 12.
 pub struct Verify;
 
+#[async_trait(?Send)]
 impl Step for Verify {
     fn id(&self) -> StepId {
         StepId::Verify
@@ -33,18 +31,11 @@ impl Step for Verify {
         false
     }
 
-    fn describe(
-        &self,
-        state: &ReplacementState,
-        _: &Facts,
-        _: &Options,
-        _: &dyn MemberManager,
-    ) -> StepText {
+    fn describe(&self, PlanInput { state, .. }: PlanInput<'_>) -> StepText {
         StepText {
-            effect: "sees that every member answers reads with the right identity, that there is \
-                     one leader and equal data (HashKV), disarms what alarms of removed members are \
-                     left, refuses to call it done while another one stands, and takes the locks \
-                     away"
+            effect: "Check that the new member is healthy and that all running members have the \
+                     same leader and data. Disarm alarms of removed members and release the \
+                     locks."
                 .to_owned(),
             commands: vec![
                 state.etcdctl("endpoint hashkv --cluster"),
@@ -53,23 +44,26 @@ impl Step for Verify {
         }
     }
 
-    fn run<'a>(
-        &'a self,
-        context: &'a mut Context<'_>,
-    ) -> LocalBoxFuture<'a, Result<(), StepFailure>> {
-        Box::pin(async move {
-            let progress = context.printer.progress("looking at every member", None);
-            let done = verify(context, &progress).await;
-            progress.finish_and_clear();
-            done?;
-            context.api_server = api_server::readiness(context.cluster, &context.stop).await;
-            Ok(())
-        })
+    async fn run(&self, context: &mut Context<'_>) -> Result<(), StepFailure> {
+        let progress = context.printer.progress("checking the members", None);
+        let done = verify(context, &progress).await;
+        progress.finish_and_clear();
+        done?;
+        for member in context.state.others() {
+            if let Some(reason) = member.health.reason() {
+                context.printer.warning(&format!(
+                    "member {} is still unhealthy: {reason}",
+                    member.label()
+                ));
+            }
+        }
+        context.api_server = api_server::readiness(context.cluster, &context.stop).await;
+        Ok(())
     }
 }
 
 async fn verify(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), StepFailure> {
-    let mut wrong = ShownError::failed("the alarms of members that are gone do not go away");
+    let mut wrong = ShownError::failed("the alarms of removed members could not be disarmed");
     let mut patience = Patience::of(SECONDS);
     while patience.lasts() {
         context.look_with_hashes().await?;
@@ -87,116 +81,61 @@ async fn verify(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(),
     Err(wrong.into())
 }
 
-/// What is not as it must be at the end.
+/// What keeps this replacement from being complete. Another member that is down does not: it can be
+/// replaced only after this run has finished.
 pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
-    let not_well = |what: String| {
-        Some(ShownError::failed(format!(
-            "the cluster is not well yet: {what}"
-        )))
+    let fail = |message: String| Some(ShownError::failed(message));
+    let (view, name) = (state.view(), &state.target.name);
+    let Some(member) = view.member_of(&state.target).filter(|m| m.is_voter()) else {
+        return fail(format!("{name} is not a voting member yet"));
     };
-    // Who chose to go on without a comparison cannot be made to have one at the end.
-    let needs_hashes = !options.overrides(RefusalId::HashUnknown);
-    let mut leaders = BTreeSet::new();
-    for peer in state.peers() {
-        let label = peer.listed.label();
-        if !peer.listed.is_started() {
-            return not_well(format!("\"{label}\" has not started"));
-        }
-        if !peer.health.is_healthy() {
-            let reason = peer.health.reason().unwrap_or_default();
-            return not_well(format!("\"{label}\" is not healthy: {reason}"));
-        }
-        match peer.seen.status.value() {
-            Some(status) => leaders.insert(status.leader),
-            None => return not_well(format!("\"{label}\" does not tell its status")),
-        };
-        if needs_hashes && peer.seen.hash_kv.value().is_none() {
-            let error = peer.seen.hash_kv.error();
-            let why = error.map(|error| format!(": {}", error.message));
-            return not_well(format!(
-                "\"{label}\" does not tell its HashKV{}",
-                why.unwrap_or_default()
-            ));
-        }
+    if let Some(reason) = member.health.reason() {
+        return fail(format!("member {name} is still unhealthy: {reason}"));
     }
-    if leaders.len() != 1 || leaders.iter().any(|leader| leader.0 == 0) {
-        return not_well("the members do not agree on one leader".to_owned());
+    let leader = member.leader();
+    if leader.is_none() || state.survivors().iter().any(|m| m.leader() != leader) {
+        return fail("the members do not agree on a leader".to_owned());
     }
-    match hashes::agreement(state) {
-        Agreement::Equal => {}
-        Agreement::NotComparable if !needs_hashes => {}
-        Agreement::NotComparable => {
-            return not_well(
-                "the members' data cannot be compared, because their last compactions differ"
-                    .to_owned(),
-            );
-        }
-        Agreement::Minority { groups, .. } | Agreement::NoMajority { groups } => {
-            return not_well(format!("the members' data differs (HashKV): {groups}"));
-        }
-    }
-    alarm(state, options)
-}
-
-/// While any alarm stands etcd takes no writes.
-fn alarm(state: &ReplacementState, options: &Options) -> Option<ShownError> {
-    let peers = state.peers();
-    let mut told = peers.iter().filter_map(|peer| peer.seen.alarms.value());
-    let Some(first) = told.next() else {
-        return Some(ShownError::failed(
-            "the cluster is not well yet: no member tells its alarms",
+    let hashes = view.compare_hashes(|m| m.health.is_healthy());
+    if hashes.differs() {
+        return fail(format!(
+            "the members hold different data: {}",
+            hashes.describe()
         ));
-    };
-    let alarm = first.iter().chain(told.flatten()).next()?;
-    let label = peers
-        .iter()
-        .find(|peer| peer.listed.id == alarm.member_id)
-        .map_or_else(|| alarm.member_id.to_string(), |peer| peer.listed.label());
-    let kind = word(alarm.kind);
-    let disarm = state.etcdctl("alarm disarm");
-    let error = ShownError::failed(format!(
-        "etcd takes no writes: the {kind} alarm of \"{label}\" stands"
-    ));
-    Some(match alarm.kind {
-        AlarmKind::NoSpace => error.hinted(format!(
-            "compact, defragment each member, then `{disarm}`; after that go on"
-        )),
-        // What etcd raises when it cannot tell which member is wrong (server/etcdserver/corrupt.go).
-        AlarmKind::Corrupt if alarm.member_id.0 == 0 => error.hinted(format!(
-            "it names no member, and all hold the same data now: `{disarm}`, then go on"
-        )),
-        AlarmKind::Corrupt => error.hinted(format!(
-            "that member is to be replaced, too: `{}`",
-            options.command(&format!("node {label}"))
-        )),
-        AlarmKind::Other => error.hinted(format!("see `{}`", state.etcdctl("alarm list"))),
-    })
-}
-
-fn word(kind: AlarmKind) -> &'static str {
-    match kind {
-        AlarmKind::NoSpace => "NOSPACE",
-        AlarmKind::Corrupt => "CORRUPT",
-        AlarmKind::Other => "unknown",
     }
-}
-
-/// The alarms of members that no list has any more. One that names no member (id 0) may mean any.
-pub(crate) fn stale_alarms(state: &ReplacementState) -> Vec<Alarm> {
-    let listed: Vec<_> = state.observation.listed().map(|(l, _)| l.id).collect();
-    let survivors = state.survivors();
-    let mut stale: Vec<Alarm> = Vec::new();
-    for alarm in survivors
-        .iter()
-        .filter_map(|peer| peer.seen.alarms.value())
-        .flatten()
+    if state.survivors().is_empty() {
+        return fail("no other member is available to compare the data with".to_owned());
+    }
+    if let Some((member, why)) = hashes.missing.first()
+        && !options.overrides(RefusalId::HashUnknown)
     {
-        let is_gone = alarm.member_id.0 != 0 && !listed.contains(&alarm.member_id);
-        if is_gone && alarm.kind != AlarmKind::Other && !stale.contains(alarm) {
-            stale.push(*alarm);
-        }
+        return fail(format!(
+            "the data of {} could not be compared: {why}",
+            member.label()
+        ));
     }
-    stale
+    if view.own().all(|m| m.seen.alarms.value().is_none()) {
+        return fail("no member reports its alarms".to_owned());
+    }
+    let kind = view.alarms().first()?.kind;
+    let error = ShownError::failed(format!("etcd rejects writes because of a {kind} alarm"));
+    Some(error.hinted(format!(
+        "Resolve it as the health report describes, then resume:\n  {}",
+        options.health_command()
+    )))
+}
+
+/// The alarms of removed members. An alarm without a member (id 0) may concern any of them.
+pub(crate) fn stale_alarms(state: &ReplacementState) -> Vec<Alarm> {
+    let view = state.view();
+    let mut alarms = view.alarms();
+    alarms.retain(|alarm| {
+        state.observation.has_current_list()
+            && alarm.member_id.0 != 0
+            && view.member(alarm.member_id).is_none()
+            && alarm.kind != AlarmKind::Other
+    });
+    alarms
 }
 
 /// An alarm outlives the member that raised it and blocks every write; returns whether there was one.
@@ -211,7 +150,7 @@ async fn disarm(context: &mut Context<'_>) -> Result<bool, StepFailure> {
         context.journal.write(Event::Disarmed { id })?;
         context.printer.note(&format!(
             "disarmed the {} alarm of the removed member {id}",
-            word(alarm.kind)
+            alarm.kind
         ));
     }
     Ok(!stale.is_empty())

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
 
-use super::made::{dead, header, healthy, id, options, state};
-use crate::hashes::{Agreement, agreement, not_compared};
+use super::made::{dead, header, healthy, options, state};
+
+use crate::context::may_pass;
 use crate::node_view::RuntimeState;
 use crate::refusals;
-use crate::run::may_pass;
 
 fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
     let hash = HashKv {
@@ -24,40 +24,26 @@ fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
 }
 
 #[test]
-fn different_compactions_are_no_agreement() {
-    let apart = state(vec![hashed(1, 5, 7), dead(2), hashed(3, 6, 8)]);
-    assert_eq!(agreement(&apart), Agreement::NotComparable);
-    assert!(not_compared(&apart).is_some());
-    let together = state(vec![hashed(1, 5, 7), dead(2), hashed(3, 5, 7)]);
-    assert_eq!(agreement(&together), Agreement::Equal);
-    assert_eq!(not_compared(&together), None);
-}
-
-/// Another member's compaction does not hide that two of one compaction differ.
-#[test]
-fn members_are_compared_within_each_compaction() {
-    let two = state(vec![hashed(1, 5, 7), hashed(2, 5, 8), hashed(3, 6, 9)]);
-    assert!(matches!(agreement(&two), Agreement::NoMajority { .. }));
-    let members = vec![
-        hashed(1, 5, 7),
-        hashed(2, 5, 8),
-        hashed(3, 5, 7),
-        hashed(4, 6, 9),
-    ];
-    let odd = agreement(&state(members));
-    assert!(
-        matches!(odd, Agreement::Minority { member, .. } if member == id(2)),
-        "{odd:?}"
-    );
-}
-
-#[test]
-fn silence_is_no_agreement_but_one_survivor_has_nobody_to_agree_with() {
+fn hashes_are_compared_within_each_compaction() {
+    use RefusalId::{HashUnequal, HashUnknown};
     let mut silent = healthy(3);
     silent.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
-    let why = not_compared(&state(vec![healthy(1), dead(2), silent.clone()])).unwrap();
-    assert!(why.contains("etcd-n3") && why.contains("5 s"), "{why}");
-    assert_eq!(not_compared(&state(vec![silent])), None);
+    for (members, expected) in [
+        (vec![hashed(1, 5, 7), dead(2), hashed(3, 5, 7)], vec![]),
+        (
+            vec![hashed(1, 5, 7), dead(2), hashed(3, 6, 8)],
+            vec![HashUnknown],
+        ),
+        (
+            vec![hashed(1, 5, 7), hashed(3, 5, 8), hashed(4, 6, 9)],
+            vec![HashUnequal, HashUnknown],
+        ),
+        (vec![healthy(1), dead(2), silent.clone()], vec![HashUnknown]),
+        (vec![silent], vec![]),
+    ] {
+        let found = refusals::check(&state(members), &options());
+        assert_eq!(found.iter().map(|r| r.id).collect::<Vec<_>>(), expected);
+    }
 }
 
 /// A member whose data differs answers like a healthy one. While the survivors have compacted and it has

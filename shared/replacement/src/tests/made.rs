@@ -173,6 +173,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             record: None,
         },
         foreign_lock: None,
+        ca: None,
         earlier: None,
     }
 }

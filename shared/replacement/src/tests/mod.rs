@@ -2,6 +2,7 @@
 
 //! The pure parts over worlds made by hand.
 
+mod advice;
 mod hashes;
 pub(super) mod made;
 mod plans;

@@ -225,9 +225,9 @@ fn a_second_replacement_of_the_same_node_sees_the_old_existing_flags_for_what_th
 fn the_initial_cluster_names_the_target_before_during_and_after() {
     let list =
         "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=https://10.0.0.3:2380";
-    assert_eq!(incident().initial_cluster(), list);
+    assert_eq!(incident().initial_cluster(&options()), list);
     let removed = state(vec![healthy(1), healthy(3)]);
-    assert_eq!(removed.initial_cluster(), list);
+    assert_eq!(removed.initial_cluster(&options()), list);
 }
 
 /// A restart of one that lives, and merely has no quorum or cannot be seen from here, could take the quorum away.
@@ -235,7 +235,7 @@ fn the_initial_cluster_names_the_target_before_during_and_after() {
 fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
     let labels = |state: &ReplacementState| -> Vec<String> {
         let down = state.to_bring_back();
-        down.iter().map(|peer| peer.listed.label()).collect()
+        down.iter().map(|peer| peer.label().to_owned()).collect()
     };
     let mut without_quorum = healthy(1);
     without_quorum.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer");

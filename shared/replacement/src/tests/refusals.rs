@@ -9,11 +9,11 @@ use diagnosis::model::{
 };
 
 use super::made::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
+use crate::context::may_pass;
 use crate::node::RunRecord;
 use crate::node_view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use crate::options::Options;
 use crate::refusals::check;
-use crate::run::may_pass;
 use crate::state::{Earlier, ReplacementState};
 
 fn ids(state: &ReplacementState) -> Vec<RefusalId> {
@@ -246,6 +246,8 @@ fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
     let mut state = incident();
     state.node.data.wal_free_bytes = Some(100_000_000);
     assert_eq!(ids(&state), [RefusalId::NoRoom]);
+    state.node.data.member_present = false;
+    assert_eq!(ids(&state), [RefusalId::NoRoom], "also without old data");
     state.node.data.wal_free_bytes = Some(200_000_000);
     assert_eq!(ids(&state), Vec::<RefusalId>::new());
 }
@@ -307,7 +309,10 @@ fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
     });
     // This cluster has one of its name, and then none.
     let refusal = check(&stranger, &options()).remove(0);
-    assert!(refusal.sentence.contains("is no member of"), "{refusal:?}");
+    assert!(
+        refusal.sentence.contains("`--initial-cluster` names"),
+        "{refusal:?}"
+    );
     assert_eq!(refusal.id, RefusalId::NotTheMember);
     stranger.observation.members.remove(1);
     assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
@@ -402,10 +407,10 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
         ..options()
     };
     assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
-    assert!(alone("3.5.16").adds_learner(&overridden));
+    assert!(alone("3.5.16").candidate(&overridden).adds_learner());
     let three = of_version(incident(), "3.5.16");
     assert_eq!(ids(&three), Vec::<RefusalId>::new());
-    assert!(!three.adds_learner(&overridden));
+    assert!(!three.candidate(&overridden).adds_learner());
 }
 
 /// Three that follow one leader and answer too late are a slow cluster, and nothing to start over from.
@@ -424,28 +429,46 @@ fn a_slow_cluster_is_not_called_one_without_quorum() {
     assert!(refusal.steps.is_empty(), "{refusal:?}");
 }
 
-/// Who adds members to one that still has the flag loses them at its next restart.
 #[test]
-fn the_forced_new_cluster_starts_again_without_its_flag_before_anything_is_added() {
-    let mut lost = state(vec![healthy(1), dead(2), dead(3)]);
-    lost.observation.members[0].linearizable_read =
-        Probe::failed(ProbeErrorKind::NoAnswer, "no leader");
-    let refusals = check(&lost, &options());
-    let refusal = refusals
-        .iter()
-        .find(|r| r.id == RefusalId::QuorumLost)
-        .unwrap();
-    let at = |text: &str| refusal.steps.iter().position(|step| step.contains(text));
-    let (with, without) = (at("alone with `--force"), at("again without `--force"));
-    assert!(at("snapshot save") < with && with < without, "{refusal:?}");
-    assert!(without < at("add the others"), "{refusal:?}");
+fn versions_and_flags_are_checked_against_the_release_table() {
+    use RefusalId::{Etcd350, ImageTooNew, UnsafeRemoval, UnsupportedFlags};
+    for (cluster, image, flag, expected) in [
+        ("3.5.0", "3.5.0", "", Some(Etcd350)),
+        ("3.5.1", "3.5.1", "--enable-v2", None),
+        ("3.5.31", "3.6.14", "", Some(ImageTooNew)),
+        ("3.5.32", "3.6.14", "--experimental-x", None),
+        ("3.6.10", "3.7.1", "", Some(ImageTooNew)),
+        ("3.6.11", "3.7.1", "", None),
+        ("3.6.3", "3.6.3", "", Some(UnsafeRemoval)),
+        ("3.6.4", "3.6.4", "--enable-v2", Some(UnsupportedFlags)),
+        ("3.7.1", "3.7.1", "--experimental-x", Some(UnsupportedFlags)),
+    ] {
+        let mut state = of_version(incident(), cluster);
+        state.node.etcd_version = image.parse().ok();
+        // As a variable, a removed setting causes only a warning.
+        state.node.settings = EtcdConfig::from_command([flag], ["ETCD_PROXY=off"]);
+        assert_eq!(ids(&state), Vec::from_iter(expected), "{cluster} {image}");
+    }
+    assert!(
+        !of_version(incident(), "3.6.3")
+            .candidate(&options())
+            .adds_learner()
+    );
 }
 
 #[test]
-fn three_five_zero_is_refused_and_three_five_one_is_not() {
-    let of = |version| ids(&of_version(incident(), version));
-    assert_eq!(of("3.5.0"), [RefusalId::Etcd350]);
-    assert_eq!(of("3.5.1"), Vec::<RefusalId>::new());
+fn also_remove_takes_only_a_member_that_is_known_to_be_down() {
+    let options = Options {
+        also_remove: vec!["etcd-n5".to_owned()],
+        ..options()
+    };
+    let mut unreachable = dead(5);
+    unreachable.linearizable_read = Probe::failed(ProbeErrorKind::DialTimeout, "timeout");
+    for (fifth, is_removed) in [(dead(5), true), (healthy(5), false), (unreachable, false)] {
+        let state = state(vec![healthy(1), dead(2), healthy(3), healthy(4), fifth]);
+        assert_eq!(check(&state, &options).is_empty(), is_removed);
+        assert_eq!(state.initial_cluster(&options).contains("n5"), !is_removed);
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::made::{CLUSTER, dead, healthy, id, incident, listed, state};
+use super::made::{CLUSTER, dead, healthy, id, incident, listed, options, state};
 
 use crate::node_view::{RuntimeState, WalIdentity};
 use crate::start::{Start, start};
@@ -27,9 +27,10 @@ fn what_answers_decides_between_member_and_foreign() {
     state.node.runtime = RuntimeState::Running;
     assert_eq!(state.process_state(), ProcessState::RunningAsMember);
     if let Some(member) = state.observation.members.get_mut(1) {
-        let mut foreign = member.status.value().cloned().unwrap();
+        let mut foreign = member.linearizable_read.value().cloned().unwrap();
         foreign.header.cluster_id = diagnosis::model::ClusterId(0xbad);
-        member.status = diagnosis::model::Probe::answered(foreign, std::time::Duration::ZERO);
+        member.linearizable_read =
+            diagnosis::model::Probe::answered(foreign, std::time::Duration::ZERO);
     }
     assert_eq!(state.process_state(), ProcessState::RunningForeign);
     state.observation.members[1] = dead(2);
@@ -66,7 +67,7 @@ fn an_entry_without_a_name_at_its_peer_url_is_the_targets() {
     assert!(state.data_is_the_entrys());
     assert!(
         state
-            .initial_cluster()
+            .initial_cluster(&options())
             .contains("etcd-n2=https://10.0.0.2:2380")
     );
 }

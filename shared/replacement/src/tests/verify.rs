@@ -28,8 +28,8 @@ fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
 fn every_alarm_of_a_member_that_is_gone_is_disarmed_and_no_other() {
     let (gone, nobody) = (id(8), MemberId(0));
     let all = [
-        (gone, AlarmKind::Corrupt),
         (gone, AlarmKind::NoSpace),
+        (gone, AlarmKind::Corrupt),
         (id(9), AlarmKind::Corrupt),
         (id(3), AlarmKind::Corrupt),
         (nobody, AlarmKind::Corrupt),
@@ -42,18 +42,17 @@ fn every_alarm_of_a_member_that_is_gone_is_disarmed_and_no_other() {
 }
 
 #[test]
-fn a_cluster_with_an_alarm_is_not_done() {
-    assert!(fault(&alarmed(&[]), &options()).is_none());
-    for (member, says) in [
-        (id(3), "replace node etcd-n3"),
-        (MemberId(0), "alarm disarm"),
+fn an_alarm_fails_the_verification_but_another_broken_member_does_not() {
+    for alarm in [
+        (id(3), AlarmKind::Corrupt),
+        (MemberId(0), AlarmKind::Corrupt),
+        (id(1), AlarmKind::NoSpace),
     ] {
-        let fault = fault(&alarmed(&[(member, AlarmKind::Corrupt)]), &options()).unwrap();
-        let text = fault.to_string();
-        assert!(text.contains("no writes") && text.contains(says), "{text}");
+        let fault = fault(&alarmed(&[alarm]), &options()).unwrap();
+        assert!(fault.message().contains("rejects writes"), "{fault}");
     }
-    let fault = fault(&alarmed(&[(id(1), AlarmKind::NoSpace)]), &options()).unwrap();
-    assert!(fault.to_string().contains("defragment"), "{fault}");
+    assert!(fault(&state(vec![healthy(1), healthy(2), dead(3)]), &options()).is_none());
+    assert!(fault(&state(vec![healthy(1), dead(2), healthy(3)]), &options()).is_some());
 }
 
 /// Promoted, and not yet serving: that is no lack of data, and passes by itself.

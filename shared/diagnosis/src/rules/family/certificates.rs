@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::model::{CertificateFacts, Finding, Severity, Subject, TlsObservation};
-use crate::rules::urls::host;
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::host;
 
 /// What the handshakes with the client and peer ports show.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "certificates",
     rules: &[EXPIRED, EXPIRING, NOT_YET, FOREIGN, ADDRESS, USAGE],
     check,
@@ -23,12 +23,11 @@ pub(super) const EXPIRED: Rule = Rule {
     title: "the member's certificate has expired",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 20,
-    condition: "a certificate of the chain is past its end",
+    condition: "a certificate in the chain has expired",
     authority: "X.509",
-    meaning: "No new connection to this member succeeds; connections that exist may go on until \
-              it or its peers restart.",
-    remedy: "Renew it with the distribution's own command (kubeadm certs renew, rke cert rotate, \
-             rke2 or k3s certificate rotate), and check the node's clock.",
+    meaning: "New connections to this member fail. Existing ones work until a restart.",
+    remedy: "Renew it (kubeadm certs renew, rke cert rotate, rke2 or k3s certificate rotate), and \
+             check the node's clock.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 const EXPIRING: Rule = Rule {
@@ -38,9 +37,8 @@ const EXPIRING: Rule = Rule {
     rank: rank::OWN,
     condition: "less than 30 days left: warning; less than 7 days: degraded",
     authority: "kubeadm and RKE issue for a year; OpenShift SignerCAExpiration",
-    meaning: "When it expires, no new connection to this member succeeds.",
-    remedy: "Renew it with the distribution's own command (kubeadm certs renew, rke cert rotate, \
-             rke2 or k3s certificate rotate).",
+    meaning: "After it expires, new connections to this member fail.",
+    remedy: "Renew it (kubeadm certs renew, rke cert rotate, rke2 or k3s certificate rotate).",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 const NOT_YET: Rule = Rule {
@@ -50,7 +48,7 @@ const NOT_YET: Rule = Rule {
     rank: rank::CAUSE + 20,
     condition: "a certificate's start of validity lies in the future",
     authority: "X.509",
-    meaning: "It was made with a clock ahead of ours, or our clock is behind.",
+    meaning: "The clock of the issuer or of this machine is wrong.",
     remedy: "Check the clocks here and on the node.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -63,10 +61,10 @@ pub(super) const FOREIGN: Rule = Rule {
     condition: "it does not verify against the CA in use, and its issuer differs from that of the \
                 majority or others do verify",
     authority: "etcd security guide",
-    meaning: "The other members and the API server do not trust it, so they refuse its \
-              connections: a node with a freshly made CA, or a CA rotated by halves.",
-    remedy: "Put certificates of the cluster's own etcd CA, and that CA's certificate, on this \
-             node; then restart its etcd.",
+    meaning: "The other members and the API server reject its connections. The node generated its \
+              own CA, or a CA rotation is incomplete.",
+    remedy: "Install the cluster's etcd CA and certificates signed by it, then restart the \
+             member.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 const ADDRESS: Rule = Rule {
@@ -76,9 +74,8 @@ const ADDRESS: Rule = Rule {
     rank: rank::OWN,
     condition: "the host of its client or peer URL is not among the certificate's names",
     authority: "etcd#11770, etcd#13485",
-    meaning: "Clients that check the name refuse it. It works as long as everybody reaches it by \
-              another name that the certificate has; then this is the next thing to break.",
-    remedy: "Issue the certificate anew with this address among its subject alternative names.",
+    meaning: "Clients that connect to this address reject the certificate.",
+    remedy: "Reissue the certificate with this address as a subject alternative name.",
     reference: "https://github.com/etcd-io/etcd/issues/13485",
 };
 /// The same where it already keeps a member from being reached.
@@ -94,9 +91,8 @@ const USAGE: Rule = Rule {
     rank: rank::OWN,
     condition: "the extended key usage has no serverAuth; on the peer port also no clientAuth",
     authority: "etcd security guide",
-    meaning: "Members connect to each other with the peer certificate as clients, too; without \
-              both usages the other side refuses it.",
-    remedy: "Issue the certificate anew with serverAuth and clientAuth.",
+    meaning: "Members use the peer certificate both as a server and as a client.",
+    remedy: "Reissue the certificate with serverAuth and clientAuth.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 
@@ -108,10 +104,10 @@ struct Port<'a> {
     tls: &'a TlsObservation,
 }
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let ports = ports(input);
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let ports = ports(view);
     for port in &ports {
-        dates(input.now(), port, findings);
+        dates(view.now(), port, findings);
         findings.extend(address(port));
         findings.extend(usage(port));
     }
@@ -120,9 +116,9 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn ports<'a>(input: &'a RuleInput<'_>) -> Vec<Port<'a>> {
+fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {
     let mut ports = Vec::new();
-    for (listed, member) in input.listed() {
+    for (listed, member) in view.listed() {
         for (what, urls, probe) in [
             ("client", &listed.client_urls, &member.seen.client_tls),
             ("peer", &listed.peer_urls, &member.seen.peer_tls),
@@ -167,7 +163,7 @@ fn dates(now: Timestamp, port: &Port<'_>, findings: &mut Vec<Finding>) {
                 NOT_YET
                     .finding(
                         port.subject(),
-                        "its certificate starts to be valid later than now",
+                        "the validity of its certificate starts in the future",
                     )
                     .shown_by(
                         port.source(),

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, Severity};
-use crate::rules::{Family, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, Rule, rank};
 
 /// Clocks.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "clock",
     rules: &[DIFFERS],
     check,
@@ -17,20 +17,20 @@ const HEADER_SECONDS: f64 = 1.0;
 
 pub(super) const DIFFERS: Rule = Rule {
     id: "clock-differs",
-    title: "a member's clock is off",
+    title: "a member's clock is out of sync",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "more than 1 s from the other members' (1 s more is allowed for the Date header, \
                 which counts whole seconds)",
     authority: "etcd (peer prober)",
-    meaning: "Raft needs no clocks, but leases, certificates and comparing logs do.",
+    meaning: "Leases, certificates and log timestamps depend on the clock.",
     remedy: "Check the time synchronisation (chrony, systemd-timesyncd) on that node.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 
 /// Against the middle of the members, not against us: our own clock may be the one that is off.
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let mut offsets: Vec<_> = input
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let mut offsets: Vec<_> = view
         .listed()
         .filter_map(|(_, m)| m.seen.clock_offset_seconds)
         .filter(|o| o.is_finite())
@@ -39,7 +39,7 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
     let Some(middle) = offsets.get(offsets.len().saturating_sub(1) / 2).copied() else {
         return;
     };
-    for (_, member) in input.listed() {
+    for (_, member) in view.listed() {
         let Some(offset) = member.seen.clock_offset_seconds else {
             continue;
         };

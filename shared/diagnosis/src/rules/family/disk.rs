@@ -2,17 +2,17 @@
 
 use crate::model::{Finding, Metrics, Severity};
 use crate::rules::histogram::{Window, p99, window};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// How fast the disk takes what etcd writes.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "disk",
     rules: &[SLOW, COMMIT_SLOW],
     check,
 };
 
 /// Shares its place with what the log says about the disk.
-pub(super) const SLOW: Rule = Rule {
+pub(crate) const SLOW: Rule = Rule {
     id: "disk-slow",
     title: "the disk is too slow for etcd",
     severity: Severity::Warning,
@@ -21,14 +21,12 @@ pub(super) const SLOW: Rule = Rule {
                 over 1 s degraded; over the process's lifetime: over 10 ms info, over 0.5 s \
                 warning; or log lines of slow fsyncs",
     authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (0.5 s, 1 s)",
-    meaning: "Every write waits until the disk has it for good. A slow disk delays the whole \
-              cluster when it is the leader's, and costs heartbeats, hence elections.",
-    remedy: "Give etcd a disk of its own (SSD), and see who else writes to it; \
-             `fio --rw=write --ioengine=sync --fdatasync=1 --size=22m --bs=2300` should show a \
-             99th percentile below 10 ms.",
+    meaning: "Every write waits for fsync. A slow disk delays requests and causes elections.",
+    remedy: "Give etcd a dedicated SSD. The 99th percentile of `fio --rw=write --ioengine=sync \
+             --fdatasync=1 --size=22m --bs=2300` should be below 10 ms.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/#disks",
 };
-const COMMIT_SLOW: Rule = Rule {
+pub(crate) const COMMIT_SLOW: Rule = Rule {
     id: "disk-commit-slow",
     title: "writing the database to disk is slow",
     severity: Severity::Warning,
@@ -37,7 +35,7 @@ const COMMIT_SLOW: Rule = Rule {
                 warning; over the process's lifetime: over 25 ms info",
     authority: "etcd FAQ (25 ms), etcd mixin (0.25 s)",
     meaning: "etcd writes its database in batches; when that is slow, requests queue up.",
-    remedy: "As disk-slow: a disk of its own for etcd, and see who else writes to it.",
+    remedy: "Give etcd a dedicated SSD, and check what else writes to the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 
@@ -71,8 +69,8 @@ const STEPS: &[Steps] = &[
     },
 ];
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for (_, member) in input.listed() {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (_, member) in view.listed() {
         let Some(metrics) = member.seen.metrics.value() else {
             continue;
         };
@@ -92,7 +90,7 @@ fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Fin
         .rule
         .finding(
             member.subject(),
-            "writes wait for the disk longer than etcd is made for",
+            "disk latency is above etcd's recommended limit",
         )
         .rated(*severity)
         .shown_by(

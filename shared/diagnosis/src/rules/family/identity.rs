@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::human::counted;
 use etcd_logs::Finding as LogFinding;
 
 use super::process;
-use crate::model::{ClusterId, Finding, ListedMember, ResponseHeader, Severity, Subject};
-use crate::rules::{Family, MemberView, Rule, RuleInput, bootstrap_ids, rank};
+use crate::model::{
+    ClusterId, Finding, ListedMember, ProcessState, ResponseHeader, Severity, Subject,
+};
+use crate::rules::{ClusterView, Family, MemberView, Rule, bootstrap_ids, rank};
+use crate::view::health::is_split_off;
+use crate::view::labels;
 
 /// Who answers at a member's address.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "identity",
-    rules: &[FOREIGN, MISMATCH, WRONG_MEMBER, ANEW, TWO_CLUSTERS],
+    rules: &[FOREIGN, MISMATCH, WRONG_MEMBER, ANEW, TWO_CLUSTERS, SPLIT],
     check,
 };
 
@@ -20,27 +25,23 @@ const FOREIGN: Rule = Rule {
     rank: rank::ROOT,
     condition: "a linearizable read succeeds under a cluster id that is not the list's",
     authority: "etcd response header",
-    meaning: "The process at this address formed a cluster of its own, usually a one-member \
-              cluster made by an empty data directory and --initial-cluster-state=new. It calls \
-              itself healthy, and `etcdctl endpoint health` believes it; it holds none of the \
-              cluster's data.",
-    remedy: "Replace the member: its data are set aside, and it joins with \
-             --initial-cluster-state=existing. Let nobody write to it meanwhile.",
+    meaning: "The process formed its own cluster, usually by starting with an empty data \
+              directory and --initial-cluster-state=new. `etcdctl endpoint health` reports it as \
+              healthy, but it has none of the data.",
+    remedy: "Replace the member. Its data is kept. Do not let clients write to it meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 /// Shares its id with the log signature: both say the same, one from outside, one from inside.
 pub(super) const MISMATCH: Rule = Rule {
     id: "cluster-id-mismatch",
-    title: "the member has another cluster id than the others",
+    title: "the member has a different cluster id",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 22,
     condition: "it answers under a cluster id that is not the list's and has no quorum there",
     authority: "etcd response header",
-    meaning: "It was started with an empty data directory and --initial-cluster-state=new (or \
-              keeps data of another cluster), so it made up ids of its own; the others ignore \
-              whatever it sends.",
-    remedy: "Replace the member: its data are set aside, and it joins with \
-             --initial-cluster-state=existing and the list of the running cluster.",
+    meaning: "It started with an empty data directory and --initial-cluster-state=new, or with \
+              another cluster's data. The other members ignore it.",
+    remedy: "Replace the member. Its data is kept.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 const WRONG_MEMBER: Rule = Rule {
@@ -50,25 +51,23 @@ const WRONG_MEMBER: Rule = Rule {
     rank: rank::ROOT - 1,
     condition: "the response header's member id is not that of the list's entry",
     authority: "etcd response header",
-    meaning: "The cluster is right, but the member is not: an address moved to another node, two \
-              entries have the same client URL, or a load balancer stands between.",
-    remedy: "Compare the member list's client URLs with the nodes' addresses. A member publishes its \
-             client URLs at its start: correct --advertise-client-urls there and restart that one.",
+    meaning: "An address moved, two members share a client URL, or a load balancer is in between.",
+    remedy: "Compare the listed client URLs with the node addresses. Correct \
+             --advertise-client-urls and restart that member.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
 const ANEW: Rule = Rule {
     id: "cluster-started-anew",
-    title: "a smaller cluster answers where a larger one was",
+    title: "a smaller cluster has replaced the one seen earlier",
     severity: Severity::Critical,
     rank: rank::ROOT - 3,
     condition: "an earlier run saw more members at these addresses, with other ids or with newer data",
     authority: "kubectl-etcd",
-    meaning: "A member that starts with an empty data directory and the settings of its first start makes \
-              a new cluster, which answers every read and calls itself healthy. The data are with the \
-              members that do not answer.",
-    remedy: "Write nothing to this cluster. Bring back the other members with the data they have. If it \
-             was made smaller or anew on purpose, remove the file that is named above.",
+    meaning: "A member that starts with an empty data directory can form a new cluster that looks \
+              healthy. The data is on the members that do not answer.",
+    remedy: "Do not write to this cluster. Bring back the other members with their data. If the \
+             change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 const TWO_CLUSTERS: Rule = Rule {
@@ -79,51 +78,118 @@ const TWO_CLUSTERS: Rule = Rule {
     condition: "something answers under another cluster id and stands in no entry of the list, or under \
                 the same id, with a quorum and a list of its own that has none of these members",
     authority: "etcd response header",
-    meaning: "Members of two clusters answer. If both were meant to be one, a part of it was \
-              started anew and the verdict is about the larger part that answers; the other part \
-              may be the one with the data.",
-    remedy: "Find out which of the two holds the data (revision, number of keys) before anything \
-             is changed. Ask one cluster at a time with `--endpoints`.",
+    meaning: "The verdict describes only one of the clusters. The other may hold your data.",
+    remedy: "Check each cluster with `--endpoints` and compare revisions before you change \
+             anything.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let Some(cluster) = input.observation.cluster_id else {
+pub(crate) const SPLIT: Rule = Rule {
+    id: "split-cluster",
+    title: "the cluster is split",
+    severity: Severity::Critical,
+    rank: rank::ROOT + 1,
+    condition: "a member serves a single-member cluster under the same cluster id as members that \
+                it does not list",
+    authority: "etcd member lists",
+    meaning: "A first member that restarts with an empty data directory gets its original member \
+              id and cluster id again. It reports itself as healthy but has none of the data.",
+    remedy: "Stop the side that does not have your data, so that clients cannot use it. Keep the \
+             data directories of both sides, and do not restart or replace the side that has the \
+             data.",
+    reference: "https://etcd.io/docs/latest/op-guide/recovery/",
+};
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let Some(cluster) = view.observation.cluster_id else {
         return;
     };
-    findings.extend(several_clusters(input, cluster));
-    if let Some(note) = input.observation.access.seen_before() {
-        let cause = "it is not the cluster that was there, or has lost its newest data";
+    findings.extend(several_clusters(view, cluster));
+    if let Some(note) = view.observation.access.seen_before() {
+        let cause = "it has different ids or older data than the cluster seen earlier";
         findings.push(
             ANEW.finding(Subject::Cluster, cause)
                 .shown_by("cache", note),
         );
     }
-    for (listed, member) in input.listed() {
-        let Some(header) = header(member) else {
+    for (listed, member) in view.listed() {
+        let Some(header) = member.seen.header() else {
             continue;
         };
         if header.cluster_id != cluster {
-            findings.push(other_cluster(input, member, cluster, header));
+            findings.push(other_cluster(view, member, cluster, header));
         } else if header.member_id != listed.id {
             findings.push(wrong_member(member, listed, header));
+        } else if is_split_off(view.observation, member.seen) {
+            findings.push(split(view, member));
         }
     }
+    findings.extend(possible_split(view));
 }
 
-fn several_clusters(input: &RuleInput<'_>, cluster: ClusterId) -> Option<Finding> {
-    let strangers: Vec<_> = input
+fn split(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
+    let (name, others) = (member.label(), labels(view.own()));
+    let (there, here) = (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
+    let cause = if there > here {
+        format!("{name} runs as a separate cluster and has newer data than {others}")
+    } else {
+        format!("{name} runs as a separate cluster under the same id; the data is on {others}")
+    };
+    let finding = SPLIT
+        .finding(member.subject(), cause)
+        .shown_by(
+            format!("status of {name}"),
+            format!("revision {there}, lists only itself"),
+        )
+        .shown_by(format!("status of {others}"), format!("revision {here}"));
+    if !view.quorum_holds() {
+        return finding;
+    }
+    view.advise_replacement(finding.remedied(FOREIGN.remedy), member)
+}
+
+/// The other side does not answer or is not ahead, so it may also have been removed on purpose.
+fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
+    let founder = view.lone_founder()?.label();
+    let others = view
+        .members
+        .iter()
+        .filter(|m| view.is_former_member(m) && !m.was_removed());
+    others.clone().next()?;
+    let names = labels(others.clone());
+    let cause = format!(
+        "{founder} may have restarted with an empty data directory; in that case the data is on \
+         {names}"
+    );
+    let evidence = format!("revision {}, does not list {names}", view.revision()?);
+    let is_stopped = others
+        .clone()
+        .all(|m| m.process_state() == ProcessState::Exited);
+    Some(
+        SPLIT
+            .finding(Subject::Cluster, cause)
+            .titled("the cluster may be split")
+            .rated(if is_stopped {
+                Severity::Warning
+            } else {
+                SPLIT.severity
+            })
+            .shown_by(format!("status of {founder}"), evidence),
+    )
+}
+
+fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Finding> {
+    let strangers: Vec<_> = view
         .members
         .iter()
         .filter(|m| m.listed().is_none())
-        .filter_map(|m| header(m).map(|h| (m, h)))
-        .filter(|(m, h)| h.cluster_id != cluster || is_split_off(input, m))
+        .filter_map(|m| m.seen.header().map(|h| (m, h)))
+        .filter(|(m, h)| h.cluster_id != cluster || has_own_quorum(view, m))
         .collect();
     let (_, first) = strangers.first()?;
     let cause = if first.cluster_id == cluster {
         format!(
-            "cluster {cluster} was split: members that know nothing of each other take writes under its \
-             id, as after starts with force-new-cluster"
+            "cluster {cluster} was split: separate groups of members accept writes under its id"
         )
     } else {
         format!(
@@ -140,7 +206,7 @@ fn several_clusters(input: &RuleInput<'_>, cluster: ClusterId) -> Option<Finding
                 "cluster id {}, revision {}, {} in its member list",
                 header.cluster_id,
                 header.revision,
-                members(known)
+                counted(known as u64, "member")
             ),
         )
     }))
@@ -148,27 +214,18 @@ fn several_clusters(input: &RuleInput<'_>, cluster: ClusterId) -> Option<Finding
 
 /// Whether it has a quorum of its own, by a list that names none of the members. One that was added or
 /// removed a moment ago knows the others.
-fn is_split_off(input: &RuleInput<'_>, member: &MemberView<'_>) -> bool {
+fn has_own_quorum(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let has_quorum = member.seen.linearizable_read.value().is_some();
     let own = member.seen.member_list.value();
     let knows_nobody = own.is_some_and(|own| {
-        let mut listed = input.listed().map(|(listed, _)| listed.id);
+        let mut listed = view.listed().map(|(listed, _)| listed.id);
         !own.is_empty() && !listed.any(|id| own.iter().any(|member| member.id == id))
     });
     has_quorum && knows_nobody
 }
 
-/// The header of whatever answered.
-fn header(member: &MemberView<'_>) -> Option<ResponseHeader> {
-    let seen = member.seen;
-    let read = seen.linearizable_read.value();
-    read.or_else(|| seen.serializable_read.value())
-        .map(|r| r.header)
-        .or_else(|| seen.status.value().map(|s| s.header))
-}
-
 fn other_cluster(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     expected: ClusterId,
     header: ResponseHeader,
@@ -182,7 +239,7 @@ fn other_cluster(
         .map(|list| list.len())
         .filter(|_| works_alone);
     let mut cause = match size {
-        Some(1) => "a cluster of one member, made by a start of its own, answers there".to_owned(),
+        Some(1) => "it formed a cluster of one member".to_owned(),
         Some(n) => format!("a cluster of {n} members, not this one, answers there"),
         None => "it was started as a member of another cluster".to_owned(),
     };
@@ -202,7 +259,7 @@ fn other_cluster(
     {
         finding = finding.shown_by(format!("flags of {}", process::source(process)), flags);
     }
-    input.advise_or_warn(finding, member)
+    view.advise_replacement(finding, member)
 }
 
 /// The flags that decide the ids.
@@ -234,30 +291,22 @@ pub(super) fn explain_cluster_id(
     let state = config.get("initial-cluster-state").unwrap_or("new");
     if ids.cluster == got {
         return Some(format!(
-            "{got} is exactly what its own flags make when it starts with an empty data \
-             directory and --initial-cluster-state=new (token {:?}, {} in --initial-cluster)",
+            "{got} is the id that its flags produce with an empty data directory (token {:?}, {} \
+             in --initial-cluster)",
             ids.token,
-            members(ids.members.len())
+            counted(ids.members.len() as u64, "member")
         ));
     }
     if ids.cluster == expected {
         return Some(format!(
-            "its present flags would make the right id {expected}, so {got} comes from data of \
-             an earlier start or another cluster"
+            "its flags would produce the correct id {expected}, so {got} comes from existing data"
         ));
     }
     Some(format!(
-        "its present flags (--initial-cluster-state={state}) would make {}, so {got} comes from \
-         data of an earlier start",
+        "its flags (--initial-cluster-state={state}) would produce {}, so {got} comes from \
+         existing data",
         ids.cluster
     ))
-}
-
-fn members(count: usize) -> String {
-    match count {
-        1 => "1 member".to_owned(),
-        n => format!("{n} members"),
-    }
 }
 
 fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: ResponseHeader) -> Finding {
@@ -277,12 +326,12 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
 
 /// The same from a sick member's log: the ids that its lines hold.
 pub(super) fn explain_from_log(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     found: &LogFinding,
 ) -> Option<String> {
-    let expected = input.observation.cluster_id?;
-    let log = member.log.as_ref()?;
+    let expected = view.observation.cluster_id?;
+    let log = member.log()?;
     let seen = &log.diagnosis.identity;
     let captured = ["local_cluster", "remote_cluster"]
         .iter()

@@ -1,53 +1,68 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, NodeObservation, Severity, Subject};
-use crate::rules::{Family, Rule, RuleInput, rank};
+use crate::rules::advice::SSH_USER;
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// What Kubernetes says around etcd.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "kubernetes",
-    rules: &[NOT_READY, PRESSURE, API_DOWN],
+    rules: &[WITH_MEMBER, NOT_READY, PRESSURE, API_DOWN],
     check,
+};
+
+const WITH_MEMBER: Rule = Rule {
+    id: "node-down-with-member",
+    title: "the node is NotReady, probably because its etcd member is down",
+    severity: Severity::Degraded,
+    // The pod status of such a node is stale, so only a log explains more.
+    rank: rank::CAUSE - 1,
+    condition: "on kubeadm 1.33 or later, a member does not answer and its kubelet has stopped \
+                reporting",
+    authority: "kubeadm (ControlPlaneKubeletLocalMode)",
+    meaning: "The kubelet of a control-plane node uses that node's API server, which uses that \
+              node's etcd member. When the member fails, Kubernetes can no longer read logs or \
+              start pods there. A node that is powered off looks the same.",
+    remedy: "Find the cause over ssh.",
+    reference: "https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/",
 };
 
 const NOT_READY: Rule = Rule {
     id: "node-not-ready",
-    title: "a control-plane node is not ready",
+    title: "a control-plane node is NotReady",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "condition Ready of an etcd or control-plane node is not True",
     authority: "Kubernetes",
-    meaning: "Its kubelet reports trouble, or has stopped reporting: the node may be off.",
-    remedy: "Look at the node and its kubelet.",
+    meaning: "Its kubelet reports a problem or has stopped reporting.",
+    remedy: "Check the node and its kubelet.",
     reference: "https://kubernetes.io/docs/reference/node/node-status/",
 };
 const PRESSURE: Rule = Rule {
     id: "node-pressure",
-    title: "a control-plane node is short of something",
+    title: "a control-plane node is under resource pressure",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "a condition such as DiskPressure, MemoryPressure or PIDPressure is True",
     authority: "Kubernetes",
-    meaning: "The kubelet runs out of disk, memory or process ids; etcd on it suffers next.",
-    remedy: "Free what is short on the node.",
+    meaning: "The node is low on disk space, memory or process ids.",
+    remedy: "Free up that resource on the node.",
     reference: "https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/",
 };
-const API_DOWN: Rule = Rule {
+pub(crate) const API_DOWN: Rule = Rule {
     id: "api-server-down",
     title: "the Kubernetes API does not answer",
     severity: Severity::Degraded,
     rank: rank::OWN,
     condition: "the API server was asked and did not answer",
     authority: "kubectl-etcd",
-    meaning: "kubectl does not work now. When etcd has no quorum that follows from it; else the \
-              API server itself is down.",
-    remedy: "Mend etcd first if it is broken; else look at the kube-apiserver on a control-plane \
-             node.",
+    meaning: "The API server is down, or it cannot reach etcd.",
+    remedy: "Repair etcd first. If etcd is healthy, check kube-apiserver on the nodes.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-cluster/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let Some(kubernetes) = &input.observation.kubernetes else {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let Some(kubernetes) = &view.observation.kubernetes else {
         return;
     };
     if let Some(Err(reason)) = &kubernetes.reachable {
@@ -61,15 +76,42 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
         );
     }
     for node in &kubernetes.nodes {
-        findings.extend(not_ready(input, node));
-        findings.extend(pressure(input, node));
+        findings.extend(not_ready(view, node));
+        findings.extend(pressure(view, node));
     }
+    findings.extend(view.listed().filter_map(|(_, m)| down_with_member(view, m)));
 }
 
-fn not_ready(input: &RuleInput<'_>, node: &NodeObservation) -> Option<Finding> {
+fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let node = member
+        .seen
+        .node
+        .as_ref()
+        .filter(|node| node.ready.is_none())?;
+    if member.seen.answered() || !view.node_fails_with(member) || !view.needs_ssh(member) {
+        return None;
+    }
+    let cause = format!(
+        "the kubelet on {} depends on this member, so Kubernetes cannot show why it failed",
+        node.name
+    );
+    let remedy = format!(
+        "Find the cause over ssh. If the member must be replaced, that report prints the command. \
+         {SSH_USER}"
+    );
+    Some(
+        WITH_MEMBER
+            .finding(member.subject(), cause)
+            .shown_by(format!("node {}", node.name), "Ready is Unknown")
+            .remedied(remedy)
+            .with_command(view.commands().over_ssh("kubectl etcd-health")),
+    )
+}
+
+fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     let (text, cause) = match node.ready {
         Some(true) => return None,
-        Some(false) => ("Ready is False", "its kubelet reports trouble"),
+        Some(false) => ("Ready is False", "its kubelet reports a problem"),
         None => ("Ready is Unknown", "its kubelet has stopped reporting"),
     };
     Some(
@@ -77,14 +119,13 @@ fn not_ready(input: &RuleInput<'_>, node: &NodeObservation) -> Option<Finding> {
             .finding(subject(node), cause)
             .shown_by(format!("node {}", node.name), text)
             .with_command(
-                input
-                    .commands()
+                view.commands()
                     .kubectl(&format!("describe node {}", node.name)),
             ),
     )
 }
 
-fn pressure(input: &RuleInput<'_>, node: &NodeObservation) -> Option<Finding> {
+fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     if node.pressures.is_empty() {
         return None;
     }
@@ -97,8 +138,7 @@ fn pressure(input: &RuleInput<'_>, node: &NodeObservation) -> Option<Finding> {
     }
     Some(
         finding.with_command(
-            input
-                .commands()
+            view.commands()
                 .kubectl(&format!("describe node {}", node.name)),
         ),
     )

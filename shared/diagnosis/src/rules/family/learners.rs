@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, Severity};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// Learners.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "learners",
     rules: &[PRESENT, STALLED],
     check,
@@ -23,47 +23,46 @@ const PRESENT: Rule = Rule {
     rank: rank::OWN,
     condition: "an entry of the list is a learner, in sync or started less than 5 minutes ago",
     authority: "etcd (learner design)",
-    meaning: "A learner receives the data but does not vote; it adds nothing to the quorum until \
-              it is promoted.",
+    meaning: "A learner receives the data but does not vote until it is promoted.",
     remedy: "Promote it once it is in sync, or wait for whatever added it to do so.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
-const STALLED: Rule = Rule {
+pub(crate) const STALLED: Rule = Rule {
     id: "learner-stalled",
-    title: "a learner does not get in sync",
+    title: "a learner is not catching up",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 1,
     condition: "a started learner does not answer, has no contact with the leader, or is below 90 % while nothing gets through to it; or has less than 90 % of the leader's index \
                 5 minutes after its start, or is in sync and not promoted for 5 minutes",
     authority: "etcd (90 %), k3s (5 minutes)",
-    meaning: "A learner that is not promoted blocks the next one (one at a time), and whoever \
-              added it waits.",
-    remedy: "Look at its log and at the network between the leader and it. Promote it if it is \
-             in sync; if it never gets there, remove it: a learner has no vote.",
+    meaning: "No other learner can be added until this one is promoted or removed.",
+    remedy: "Check its log and its connection to the leader. Promote it once it is in sync, or \
+             remove it.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for (listed, member) in input.listed() {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (listed, member) in view.listed() {
         if listed.is_learner && listed.is_started() {
-            findings.push(learner(input, member));
+            findings.push(learner(view, member));
         }
     }
 }
 
-fn learner(input: &RuleInput<'_>, member: &MemberView<'_>) -> Finding {
-    let Some(id) = member.seen.id() else {
-        return PRESENT.finding(member.subject(), "it is a learner by the member list");
-    };
-    let promote = leader(input).map(|leader| {
-        input
-            .commands()
+fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
+    let id = member.id();
+    // With authentication enabled, followers reject a promotion before 3.5.28 and 3.6.6.
+    let promote = view.leader().map(|leader| {
+        view.commands()
             .etcdctl_command(leader.seen, &format!("member promote {id}"))
     });
     if !member.health.is_healthy() {
         let reason = member.health.reason().unwrap_or_default();
         return STALLED
-            .finding(member.subject(), format!("the learner {reason}"))
+            .finding(
+                member.subject(),
+                format!("the learner is not healthy: {reason}"),
+            )
             .shown_by("member list", format!("member {id} is a learner"))
             .shown_by(member.label(), reason);
     }
@@ -75,12 +74,12 @@ fn learner(input: &RuleInput<'_>, member: &MemberView<'_>) -> Finding {
                 "the learner has no contact with the leader, so it receives nothing",
             )
             .shown_by(format!("status of {}", member.label()), "no leader")
-            .shown_by("status", index_text(input, member));
+            .shown_by("status", index_text(view, member));
     }
-    let share = share_of_leader(input, member);
-    let old = started_long_ago(input, member);
-    let index = index_text(input, member);
-    if let Some(cut) = cut_off(input, member)
+    let share = share_of_leader(view, member);
+    let old = started_long_ago(view, member);
+    let index = index_text(view, member);
+    if let Some(cut) = cut_off(view, member)
         && share.is_some_and(|s| s < READY_SHARE)
     {
         return STALLED
@@ -103,7 +102,7 @@ fn learner(input: &RuleInput<'_>, member: &MemberView<'_>) -> Finding {
         return STALLED
             .finding(
                 member.subject(),
-                "it is in sync for long and nobody has promoted it",
+                "it has been running for more than 5 minutes without being promoted",
             )
             .rated(Severity::Warning)
             .titled("a learner is in sync and not promoted")
@@ -121,7 +120,7 @@ fn learner(input: &RuleInput<'_>, member: &MemberView<'_>) -> Finding {
 }
 
 /// What shows that nothing gets from the leader to the learner: source and text.
-fn cut_off(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<(String, String)> {
+fn cut_off(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(String, String)> {
     if let Some(error) = member.seen.peer_tls.error() {
         return Some((
             format!("peer port of {}", member.label()),
@@ -130,7 +129,7 @@ fn cut_off(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<(String, St
     }
     // 0 streams to it, by the leader's own metrics (from 3.4).
     let id = member.seen.id()?;
-    let leader = leader(input)?;
+    let leader = view.leader()?;
     let metrics = leader.seen.metrics.value()?;
     let remote = format!("Remote=\"{id}\"");
     let (name, streams) = metrics.now.values.iter().find(|(name, _)| {
@@ -144,7 +143,7 @@ fn cut_off(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<(String, St
     })
 }
 
-fn started_long_ago(input: &RuleInput<'_>, member: &MemberView<'_>) -> bool {
+fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let by_process = member.seen.process.as_ref().and_then(|p| p.started_at);
     let started = by_process.map(|t| t.as_second()).or_else(|| {
         let metrics = member.seen.metrics.value()?;
@@ -153,38 +152,25 @@ fn started_long_ago(input: &RuleInput<'_>, member: &MemberView<'_>) -> bool {
         let second = metrics.now.process_start_seconds as i64;
         (second > 0).then_some(second)
     });
-    started.is_some_and(|s| input.now().as_second().saturating_sub(s) > STALLED_SECONDS)
+    started.is_some_and(|s| view.now().as_second().saturating_sub(s) > STALLED_SECONDS)
 }
 
-fn share_of_leader(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<f64> {
+fn share_of_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
     let own = member.seen.status.value()?.raft_index;
-    let leader = leader_index(input)?;
+    let leader = leader_index(view)?;
     #[allow(clippy::cast_precision_loss)]
     (leader > 0).then(|| own as f64 / leader as f64)
 }
 
-fn leader_index(input: &RuleInput<'_>) -> Option<u64> {
-    input
-        .own()
-        .filter_map(|m| m.seen.status.value())
-        .filter(|s| s.header.member_id == s.leader)
-        .map(|s| s.raft_index)
-        .max()
+fn leader_index(view: &ClusterView<'_>) -> Option<u64> {
+    Some(view.leader()?.seen.status.value()?.raft_index)
 }
 
-fn index_text(input: &RuleInput<'_>, member: &MemberView<'_>) -> String {
+fn index_text(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     let own = member.seen.status.value().map(|s| s.raft_index);
-    match (own, leader_index(input)) {
+    match (own, leader_index(view)) {
         (Some(own), Some(leader)) => format!("raft index {own}, the leader's is {leader}"),
         (Some(own), None) => format!("raft index {own}"),
         _ => "no status".to_owned(),
     }
-}
-
-/// It alone promotes in every release: with authentication on, followers refuse before 3.5.28 and 3.6.6.
-fn leader<'a, 'b>(input: &'b RuleInput<'a>) -> Option<&'b MemberView<'a>> {
-    input.own().find(|m| {
-        let status = m.seen.status.value();
-        status.is_some_and(|s| s.header.member_id == s.leader)
-    })
 }

@@ -2,10 +2,10 @@
 
 use crate::model::{Finding, Metrics, Severity};
 use crate::rules::histogram::{Window, growth, label_value, p99, window};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// Network between the members, elections, requests.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "load",
     rules: &[
         PEER_CUT,
@@ -27,14 +27,13 @@ const PEER_CUT: Rule = Rule {
     rank: rank::OWN + 1,
     condition: "etcd_network_active_peers is 0 for a member that is healthy (from 3.4)",
     authority: "etcd metrics guide",
-    meaning: "Both work, but not with each other: the network between their peer ports is cut. \
-              If the leader moves to one of them, the other is lost.",
+    meaning: "If one of them becomes the leader, the other loses contact with the cluster.",
     remedy: "Check port 2380 between these two nodes, both ways, and the peer certificates.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
 const PEER_SLOW: Rule = Rule {
     id: "peer-slow",
-    title: "the way to another member is slow",
+    title: "the network between two members is slow",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "p99 of the round trip to a peer over 150 ms between two samples; over the \
@@ -42,11 +41,11 @@ const PEER_SLOW: Rule = Rule {
     authority: "etcd mixin (150 ms)",
     meaning: "Every write waits for the round trip to a majority. The election timeout should be \
               ten times the round trip.",
-    remedy: "Look at the network between the two nodes; for members far apart raise \
-             --heartbeat-interval and --election-timeout on all members.",
+    remedy: "Check the network. For distant members, raise --heartbeat-interval and \
+             --election-timeout.",
     reference: "https://etcd.io/docs/latest/tuning/#time-parameters",
 };
-const LEADER_CHANGES: Rule = Rule {
+pub(crate) const LEADER_CHANGES: Rule = Rule {
     id: "leader-changes",
     title: "the leader changes often",
     severity: Severity::Warning,
@@ -54,46 +53,45 @@ const LEADER_CHANGES: Rule = Rule {
     condition: "4 leader changes or more seen within 15 minutes; as an average over the \
                 process's lifetime info",
     authority: "etcd mixin (4 in 15 min)",
-    meaning: "The members lose their leader again and again: a slow disk or network, or too \
-              little CPU on the leader's node. Each time requests wait or fail.",
-    remedy: "Look at disk and CPU of the leader's node and at the network between the members.",
+    meaning: "A slow disk, a slow network or a lack of CPU causes elections, which delay \
+              requests.",
+    remedy: "Check the leader's disk and CPU, and the network between the members.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
-const FAILED: Rule = Rule {
+pub(crate) const FAILED: Rule = Rule {
     id: "proposals-failed",
-    title: "changes fail to be agreed on",
+    title: "raft proposals are failing",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "more than 5 failed proposals in 15 minutes between two samples",
     authority: "etcd mixin",
-    meaning: "Writes were given up: an election was going on, or no quorum could be reached.",
-    remedy: "Look for leader changes and for members that cannot be reached.",
+    meaning: "Writes failed during an election or a loss of quorum.",
+    remedy: "Check for leader changes and unreachable members.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
-const PENDING: Rule = Rule {
+pub(crate) const PENDING: Rule = Rule {
     id: "proposals-pending",
-    title: "changes pile up",
+    title: "raft proposals are queuing up",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "more than 5 pending proposals, and more than at the sample before",
     authority: "etcd metrics guide",
-    meaning: "Writes come in faster than they are agreed on.",
-    remedy: "Look at the disk of the members and at the load of writes.",
+    meaning: "Writes arrive faster than they are committed.",
+    remedy: "Check the members' disks and the write load.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
-const HEARTBEATS: Rule = Rule {
+pub(crate) const HEARTBEATS: Rule = Rule {
     id: "heartbeats-missed",
     title: "the leader sends heartbeats too late",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "etcd_server_heartbeat_send_failures_total grew between two samples",
     authority: "etcd metrics guide",
-    meaning: "The leader was held up, usually by its disk or a lack of CPU; followers may call an \
-              election.",
-    remedy: "Look at disk and CPU of the leader's node.",
+    meaning: "A slow disk or a lack of CPU delays the leader, which can cause elections.",
+    remedy: "Check the leader's disk and CPU.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
-pub(super) const SLOW_APPLIES: Rule = Rule {
+pub(crate) const SLOW_APPLIES: Rule = Rule {
     id: "slow-applies",
     title: "requests take long to apply",
     severity: Severity::Info,
@@ -102,31 +100,30 @@ pub(super) const SLOW_APPLIES: Rule = Rule {
                 two samples",
     authority: "etcd FAQ (100 ms)",
     meaning: "Applying a request took over 100 ms: large ranges, a slow disk or little CPU.",
-    remedy: "Look at the disk and CPU, and at clients that list much.",
+    remedy: "Check the disk and CPU, and look for clients that make large list requests.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 pub(super) const FILES: Rule = Rule {
     id: "file-descriptors",
-    title: "etcd runs out of file descriptors",
+    title: "etcd is running out of file descriptors",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "80 % of the limit in use",
     authority: "etcd (etcdserver/metrics.go)",
-    meaning: "At the limit etcd takes no more connections and cannot open its own files.",
-    remedy: "Raise the limit (LimitNOFILE, ulimit), and look for clients that leave connections \
-             open.",
+    meaning: "At the limit, etcd cannot accept connections or open its files.",
+    remedy: "Raise the limit (LimitNOFILE, ulimit), and look for leaked connections.",
     reference: "https://etcd.io/docs/latest/op-guide/performance/",
 };
 
 const QUARTER_HOUR_SECONDS: f64 = 900.0;
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for (_, member) in input.listed() {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (_, member) in view.listed() {
         let Some(metrics) = member.seen.metrics.value() else {
             continue;
         };
-        peers(input, member, metrics, findings);
-        cut_off(input, member, metrics, findings);
+        peers(view, member, metrics, findings);
+        cut_off(view, member, metrics, findings);
         findings.extend(leader_changes(member, metrics));
         if let Window::Seconds(seconds) = window(metrics) {
             sampled(member, metrics, seconds, findings);
@@ -136,7 +133,7 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn peers(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     metrics: &Metrics,
     findings: &mut Vec<Finding>,
@@ -147,7 +144,7 @@ fn peers(
             continue;
         }
         let to = label_value(&labels, "To").unwrap_or(&labels);
-        let name = input
+        let name = view
             .listed()
             .find(|(l, _)| l.id.to_string() == to)
             .map_or(to, |(_, m)| m.label());
@@ -159,7 +156,7 @@ fn peers(
             PEER_SLOW
                 .finding(
                     member.subject(),
-                    format!("answers from {name} take long to come back"),
+                    format!("the round trip to {name} is slow"),
                 )
                 .rated(severity)
                 .shown_by(
@@ -176,7 +173,7 @@ fn peers(
 
 /// Between members that are both healthy; to a sick one it only follows.
 fn cut_off(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     metrics: &Metrics,
     findings: &mut Vec<Finding>,
@@ -193,7 +190,7 @@ fn cut_off(
             break;
         };
         let remote = label_value(labels, "Remote").unwrap_or_default();
-        let peer = input
+        let peer = view
             .listed()
             .find(|(l, m)| l.id.to_string() == remote && m.health.is_healthy());
         if let Some((_, peer)) = peer.filter(|_| *active <= 0.0) {
@@ -228,10 +225,7 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
     }
     Some(
         LEADER_CHANGES
-            .finding(
-                member.subject(),
-                "the members lose their leader again and again",
-            )
+            .finding(member.subject(), "elections are frequent")
             .rated(severity)
             .shown_by(
                 format!("metrics of {}", member.label()),
@@ -257,10 +251,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
     if let Some(failed) = failed.filter(|f| f / windows > 5.0) {
         findings.push(
             FAILED
-                .finding(
-                    member.subject(),
-                    "writes were given up before they were agreed on",
-                )
+                .finding(member.subject(), "writes failed before they were committed")
                 .shown_by(&source, format!("{failed:.0} failed proposals {over}")),
         );
     }
@@ -278,7 +269,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
             PENDING
                 .finding(
                     member.subject(),
-                    "writes come in faster than they are agreed on",
+                    "writes arrive faster than they are committed",
                 )
                 .shown_by(
                     &source,
@@ -289,7 +280,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
     if let Some(missed) = grown("etcd_server_heartbeat_send_failures_total") {
         findings.push(
             HEARTBEATS
-                .finding(member.subject(), "it was held up while it led")
+                .finding(member.subject(), "it was delayed while it was the leader")
                 .shown_by(&source, format!("{missed:.0} late heartbeats {over}")),
         );
     }
@@ -324,10 +315,7 @@ fn files(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
     }
     Some(
         FILES
-            .finding(
-                member.subject(),
-                "it has nearly as many files and connections open as it may",
-            )
+            .finding(member.subject(), "it is close to its limit of open files")
             .shown_by(
                 format!("metrics of {}", member.label()),
                 format!("{open:.0} of {limit:.0} in use"),

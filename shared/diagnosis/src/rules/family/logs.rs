@@ -4,12 +4,12 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, identity, load, process};
 use crate::model::{Finding, ProbeErrorKind, ProcessState, Severity};
-use crate::rules::log_reading::{LogReading, damages_data, is_complaint, signature};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::log_reading::{LogReading, is_complaint, signature};
 
 /// What the end of a member's log says. The ids are the log signatures' own
 /// (docs/reference/log-signatures.md), except where a rule sees the same from outside: then the rule's.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "logs",
     rules: &[],
     check,
@@ -40,26 +40,32 @@ const OVER_ONCE_IT_ANSWERS: &[&str] = &["db-flock", "publish", "discovery"];
 /// From this rank of the catalogue on it is housekeeping, such as a left-over v2 store.
 const HOUSEKEEPING: u8 = 80;
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for member in &input.members {
-        let Some(log) = &member.log else { continue };
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in &view.members {
+        let Some(log) = member.log() else { continue };
         if member.listed().is_none() {
-            findings.extend(left_over(input, member, log));
+            findings.extend(left_over(view, member, log));
         } else if member.health.is_healthy() {
             findings.extend(log.troubles().filter_map(|f| healthy(member, log, f)));
         } else {
-            let told = input.own().any(|m| m.seen.alarms.value().is_some());
+            let told = view.own().any(|m| m.seen.alarms.value().is_some());
             let found = log
                 .everything()
                 .filter(|f| !(told && TOLD_BY_ALARMS.contains(&id(f))));
-            findings.extend(found.map(|f| sick(input, member, log, f)));
+            let crashed = log.everything().any(|f| log.ended_in(f));
+            for found in found {
+                let mut finding = sick(view, member, log, found);
+                // Earlier messages do not explain a crash, and would hide the line that does.
+                finding.evidence.retain(|_| !crashed || log.ended_in(found));
+                findings.push(finding);
+            }
         }
     }
 }
 
 /// A sick member: the cause of its trouble, and beneath it all else that its log holds.
 fn sick(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
     found: &LogFinding,
@@ -74,7 +80,10 @@ fn sick(
             rank: rank::SYMPTOM,
             ..finding
         };
-    } else if stopped || is_slow_and_out_of_reach(member, found) {
+    } else if stopped
+        || (view.waits_for_quorum(member) && id(found).starts_with("slow-"))
+        || is_slow_and_out_of_reach(member, found)
+    {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, found) {
         rank::CAUSE + 3
@@ -91,12 +100,12 @@ fn sick(
     finding.severity = Severity::Degraded;
     finding.rank = rank;
     if found.id == identity::MISMATCH.id
-        && let Some(why) = identity::explain_from_log(input, member, found)
+        && let Some(why) = identity::explain_from_log(view, member, found)
     {
         finding.cause.push_str("; ");
         finding.cause.push_str(&why);
     }
-    with_remedy(input, member, found, finding)
+    with_remedy(view, member, found, finding)
 }
 
 /// What is no trouble by itself, such as foreign files in the data folder.
@@ -137,6 +146,10 @@ fn is_cause(log: &LogReading, found: &LogFinding) -> bool {
 /// is over, since it runs.
 fn healthy(member: &MemberView<'_>, log: &LogReading, found: &LogFinding) -> Option<Finding> {
     let over = found.severity == LogSeverity::Fatal || OVER_ONCE_IT_ANSWERS.contains(&id(found));
+    // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
+    let has_live_answer =
+        member.seen.hash_kv.value().is_some() || member.seen.alarms.value().is_some();
+    let over = over || (id(found) == "hash-divergence" && has_live_answer);
     if over || is_complaint(found, true) || TOLD_BY_ALARMS.contains(&id(found)) {
         return None;
     }
@@ -166,21 +179,16 @@ fn healthy(member: &MemberView<'_>, log: &LogReading, found: &LogFinding) -> Opt
 
 /// A process that no list names, and why it does not run: a removed member, or one whose start
 /// does not fit the entry that was made for it.
-fn left_over(input: &RuleInput<'_>, member: &MemberView<'_>, log: &LogReading) -> Option<Finding> {
+fn left_over(view: &ClusterView<'_>, member: &MemberView<'_>, log: &LogReading) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
     let process = member.seen.process.as_ref()?;
-    if !log.ended_in(cause) || process.state == ProcessState::Exited && !is_removed(cause) {
+    if !log.ended_in(cause) || process.state == ProcessState::Exited && !member.was_removed() {
         return None;
     }
     let mut finding = shown(member, log, cause);
     finding.severity = Severity::Degraded;
     finding.rank = rank::CAUSE + 24;
-    Some(with_remedy(input, member, cause, finding))
-}
-
-/// etcd leaves with exit code 0 when it was removed.
-fn is_removed(found: &LogFinding) -> bool {
-    found.id == "member-removed"
+    Some(with_remedy(view, member, cause, finding))
 }
 
 /// The finding with the very line.
@@ -228,7 +236,7 @@ fn same_as(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule>
 
 /// The catalogue's remedy, with a replacement only where it can lose nothing.
 fn with_remedy(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     found: &LogFinding,
     mut finding: Finding,
@@ -241,15 +249,5 @@ fn with_remedy(
     if !replaces {
         return finding;
     }
-    input.advise_or_warn(finding, member)
-}
-
-/// Whether the log says that this member's own files are damaged, so that starting it again is
-/// in vain.
-pub(super) fn data_is_damaged(member: &MemberView<'_>) -> bool {
-    member
-        .log
-        .as_ref()
-        .and_then(|log| log.diagnosis.cause.as_ref())
-        .is_some_and(damages_data)
+    view.advise_replacement(finding, member)
 }

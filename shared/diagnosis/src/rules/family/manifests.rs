@@ -6,10 +6,10 @@ use etcd_logs::shown_setting;
 use crate::model::{
     Distribution, EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject,
 };
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// The kubelet's manifest folder, where it could be read on the node.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "manifests",
     rules: &[EXTRA, BROKEN, DIFFERS],
     check,
@@ -17,43 +17,41 @@ pub const FAMILY: Family = Family {
 
 const EXTRA: Rule = Rule {
     id: "manifest-extra",
-    title: "the kubelet's folder holds a second etcd manifest",
+    title: "the static pod directory has a second etcd manifest",
     severity: Severity::Warning,
     rank: rank::CAUSE + 8,
     condition: "more than one file of the static pod folder defines an etcd pod",
     authority: "Kubernetes (kubelet reads every file that does not begin with a dot)",
-    meaning: "A copy such as etcd.yaml.backup is a manifest like any other: the kubelet runs it, \
-              beside the true one or in its stead, with whatever settings it has.",
-    remedy: "Move the copy out of that folder; never rename inside it.",
+    meaning: "The kubelet runs every file there, including a copy such as etcd.yaml.backup.",
+    remedy: "Move the copy out of that directory. Renaming it is not enough.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 const BROKEN: Rule = Rule {
     id: "manifest-unreadable",
-    title: "the etcd manifest cannot be read as a pod",
+    title: "the etcd manifest is not a valid pod",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 8,
     condition: "a file of the static pod folder is named after etcd and is no pod",
     authority: "Kubernetes (kubelet)",
     meaning: "The kubelet skips it: once the running pod ends, nothing starts etcd again.",
-    remedy: "Mend the file beside the folder, then move it in.",
+    remedy: "Fix a copy outside the static pod directory, then move it in.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
 const DIFFERS: Rule = Rule {
     id: "manifest-not-applied",
-    title: "the etcd manifest on the node is not what runs",
+    title: "the running pod differs from the etcd manifest",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "a flag of the manifest differs from the pod's",
     authority: "kubectl-etcd",
-    meaning: "The file was changed and the kubelet has not taken it up: it does not run, has \
-              rejected the new pod, or another file of the folder wins.",
-    remedy: "Look at the kubelet of that node.",
+    meaning: "The kubelet is down, has rejected the change, or uses another file.",
+    remedy: "Check the kubelet on that node.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for folder in &input.observation.manifest_folders {
-        let member = member_of(input, folder);
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for folder in &view.observation.manifest_folders {
+        let member = member_of(view, folder);
         let subject = member.map_or_else(
             || Subject::Node {
                 name: folder
@@ -67,9 +65,8 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
         let of_well = member.is_some_and(|member| member.health.is_healthy());
         // kops has etcd-manager in the files that are named after etcd.
         let broken = broken(folder, &subject).into_iter();
-        let broken =
-            broken.filter(|_| input.observation.distribution() != Some(Distribution::Kops));
-        let found = extra(input, folder, subject.clone()).into_iter();
+        let broken = broken.filter(|_| view.observation.distribution() != Some(Distribution::Kops));
+        let found = extra(view, folder, subject.clone()).into_iter();
         findings.extend(found.chain(broken).map(|finding| {
             let rank = if of_well { rank::OWN } else { finding.rank };
             Finding { rank, ..finding }
@@ -80,10 +77,10 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
 
 /// The member that the folder's etcd is: by node, else by the name in the manifest.
 fn member_of<'a, 'b>(
-    input: &'b RuleInput<'a>,
+    view: &'b ClusterView<'a>,
     folder: &ManifestFolder,
 ) -> Option<&'b MemberView<'a>> {
-    let by_node = input.members.iter().find(|member| {
+    let by_node = view.members.iter().find(|member| {
         let node = member.seen.node.as_ref();
         folder.node.is_some() && node.map(|node| &node.name) == folder.node.as_ref()
     });
@@ -93,8 +90,7 @@ fn member_of<'a, 'b>(
             .iter()
             .filter_map(|file| file.config.as_ref()?.get("name"))
             .collect();
-        input
-            .members
+        view.members
             .iter()
             .find(|member| names.contains(&member.seen.label.as_str()))
     })
@@ -122,7 +118,7 @@ fn are_in_each_others_way(one: &ManifestFile, other: &ManifestFile) -> bool {
         || share("listen-peer-urls", "http://localhost:2380")
 }
 
-fn extra(input: &RuleInput<'_>, folder: &ManifestFolder, subject: Subject) -> Option<Finding> {
+fn extra(view: &ClusterView<'_>, folder: &ManifestFolder, subject: Subject) -> Option<Finding> {
     let etcds = || folder.files.iter().filter(|file| file.config.is_some());
     let names: Vec<&str> = etcds()
         .filter(|file| {
@@ -137,31 +133,25 @@ fn extra(input: &RuleInput<'_>, folder: &ManifestFolder, subject: Subject) -> Op
     let above = path.rsplit_once('/').map_or("", |(above, _)| above);
     let true_one = "etcd.yaml";
     if !names.contains(&true_one) {
-        let cause = "the kubelet runs each of them, and no name tells the true one";
+        let cause = "the kubelet runs all of them, and none is named etcd.yaml";
         return Some(
             EXTRA
                 .finding(subject, cause)
                 .shown_by(&folder.path, names.join(", "))
-                .remedied(
-                    "Find out which one belongs there, and move the others out of that folder; never \
-                     rename inside it.",
-                ),
+                .remedied("Keep the correct one and move the others out of that directory."),
         );
     }
     let copies: Vec<&str> = names.iter().copied().filter(|n| *n != true_one).collect();
     let out = |name: &&str| {
         let file = quote(&format!("{path}/{name}"));
         let command = format!("mv --no-clobber {file} {}", quote(&format!("{above}/")));
-        input.commands().on_node(folder.node.as_deref(), &command)
+        view.commands().on_node(folder.node.as_deref(), &command)
     };
     Some(
         EXTRA
             .finding(
                 subject,
-                format!(
-                    "{} is run by the kubelet like the true manifest",
-                    copies.join(", ")
-                ),
+                format!("the kubelet also runs {}", copies.join(", ")),
             )
             .shown_by(&folder.path, names.join(", "))
             .with_commands(copies.iter().map(out)),
@@ -174,7 +164,7 @@ fn broken(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
         let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
         Some(
             BROKEN
-                .finding(subject.clone(), "the kubelet cannot make a pod of it")
+                .finding(subject.clone(), "the kubelet cannot parse it")
                 .shown_by(path, problem),
         )
     };
@@ -215,7 +205,7 @@ fn differs(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> 
     let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
     Some(
         DIFFERS
-            .finding(member.subject(), "the kubelet has not taken the file up")
+            .finding(member.subject(), "the kubelet has not applied the file")
             .shown_by(path, changed.join("; ")),
     )
 }

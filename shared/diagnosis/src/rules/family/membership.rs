@@ -7,11 +7,11 @@ use base::human::counted;
 use crate::model::{
     Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Severity, Subject,
 };
-use crate::rules::urls::host;
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::{group_by, host, list_text};
 
 /// The member list.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "membership",
     rules: &[
         UNSTARTED,
@@ -30,17 +30,15 @@ pub const FAMILY: Family = Family {
 /// More voters than the FAQ advises.
 const MOST_VOTERS: usize = 7;
 
-const UNSTARTED: Rule = Rule {
+pub(crate) const UNSTARTED: Rule = Rule {
     id: "member-unstarted",
     title: "a member was added and never started",
     severity: Severity::Degraded,
     rank: rank::CAUSE,
     condition: "an entry of the list has no name",
     authority: "etcd (membership IsStarted)",
-    meaning: "Somebody ran member add, and no etcd has joined under that entry since. A voter \
-              counts towards the quorum all the same, so the cluster survives less than it looks.",
-    remedy: "Start the new member with --initial-cluster-state=existing and the full list, or \
-             remove the entry again.",
+    meaning: "An unstarted voting member counts towards the quorum and lowers fault tolerance.",
+    remedy: "Start it with --initial-cluster-state=existing and the full list, or remove it.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 const DUPLICATE_NAME: Rule = Rule {
@@ -50,10 +48,9 @@ const DUPLICATE_NAME: Rule = Rule {
     rank: rank::OWN,
     condition: "any name occurs twice in the list",
     authority: "etcd#13757",
-    meaning: "etcd takes it, but a later start with --initial-cluster fails with \"member count \
-              is unequal\", because names are keys there.",
-    remedy: "Tell them apart by id and peer URL. Where one of them is gone for good, remove it by its \
-             id; else restart one under another --name.",
+    meaning: "A new member would fail to start with \"member count is unequal\".",
+    remedy: "If one is permanently gone, remove it by id. Otherwise restart one with another \
+             --name.",
     reference: "https://github.com/etcd-io/etcd/issues/13757",
 };
 const DUPLICATE_URL: Rule = Rule {
@@ -64,36 +61,32 @@ const DUPLICATE_URL: Rule = Rule {
     condition: "any peer or client URL occurs at two members, but for a client URL that each has \
                 beside one of its own",
     authority: "etcd#5244",
-    meaning: "Two entries point to the same place, so one of them cannot be what it says; a \
-              stale entry counts towards the quorum.",
-    remedy: "See which id answers there (`-o wide` shows it). If the other one is gone for good, remove \
-             its entry by its id; if it lives elsewhere, correct its URL.",
+    meaning: "One of the entries is wrong, and it still counts towards the quorum.",
+    remedy: "Use `-o wide` to see which id answers there. Correct the other member's URL, or \
+             remove it if it is permanently gone.",
     reference: "https://github.com/etcd-io/etcd/issues/5244",
 };
 const LISTS_DIFFER: Rule = Rule {
     id: "member-lists-differ",
-    title: "members disagree about who is a member",
+    title: "members report different member lists",
     severity: Severity::Degraded,
     rank: rank::OWN,
     condition: "any difference of ids, URLs or roles between the members' own lists",
     authority: "etcd-diagnosis; etcd#20967",
-    meaning: "Each member answers from its own store. A difference that lasts means that one lags \
-              far behind, or that its stores disagree (promotions lost in 3.5.1 to 3.5.19, \
-              zombie members before 3.5.26).",
-    remedy: "Run the check again; if it lasts, do not add or remove members, and upgrade to \
-             3.5.26 or later first.",
+    meaning: "A member is far behind, or its stores are inconsistent (a defect before 3.5.26).",
+    remedy: "Run the check again. If this persists, upgrade to 3.5.26 or later before you add or \
+             remove members.",
     reference: "https://github.com/etcd-io/etcd/issues/20967",
 };
-const EVEN: Rule = Rule {
+pub(crate) const EVEN: Rule = Rule {
     id: "even-voters",
     title: "the number of voting members is even",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "2, 4, 6, … voters",
     authority: "etcd FAQ",
-    meaning: "An even number survives no more failures than one less, and has one more member \
-              that can fail.",
-    remedy: "Go to an odd number of voting members.",
+    meaning: "The extra member can fail but adds no fault tolerance.",
+    remedy: "Use an odd number of voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 const MANY: Rule = Rule {
@@ -104,7 +97,7 @@ const MANY: Rule = Rule {
     condition: "more than 7 voters",
     authority: "etcd FAQ",
     meaning: "Every write waits for a majority; beyond 7 members writes slow down for little gain.",
-    remedy: "Go down to 5 or 7 voting members.",
+    remedy: "Reduce the cluster to 5 or 7 voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 const SINGLE: Rule = Rule {
@@ -114,7 +107,7 @@ const SINGLE: Rule = Rule {
     rank: rank::OWN,
     condition: "1 voter",
     authority: "etcd FAQ",
-    meaning: "Nothing stands in when it fails; only a snapshot brings its data back.",
+    meaning: "If it fails, only a snapshot can restore the data.",
     remedy: "Take snapshots regularly, and keep them elsewhere.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -125,12 +118,11 @@ const NO_NODE: Rule = Rule {
     rank: rank::OWN,
     condition: "no control-plane or etcd node has an address of its URLs, while another member's has",
     authority: "cluster-api, Talos, k3s",
-    meaning: "The node was taken away and the member's entry stayed behind, or the node has other \
-              addresses in Kubernetes than in etcd.",
-    remedy: "If the node is gone for good, remove the member; else correct the URLs.",
+    meaning: "The node was deleted, or its addresses differ between Kubernetes and etcd.",
+    remedy: "If the node is permanently gone, remove the member. Otherwise correct its URLs.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
-const NO_MEMBER: Rule = Rule {
+pub(crate) const NO_MEMBER: Rule = Rule {
     id: "node-without-member",
     title: "an etcd node has no member",
     severity: Severity::Warning,
@@ -138,23 +130,22 @@ const NO_MEMBER: Rule = Rule {
     condition: "a node with the role etcd (a control-plane node, where etcd runs in static pods and no node \
                 has that role) has no address in any member's URLs, while others have",
     authority: "cluster-api, Talos, k3s",
-    meaning: "The node should run etcd by its role, but is not a member: it was removed from the list, or never \
-              joined.",
-    remedy: "Where a replacement was begun, go on with `kubectl etcd-replace resume`; else add it the way the \
-             distribution does, or correct the node's role.",
+    meaning: "The node's member was removed or never joined.",
+    remedy: "If a replacement is unfinished, run `kubectl etcd-replace resume`. Otherwise join \
+             the node again or correct its role.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    unstarted(input, findings);
-    duplicates(input, findings);
-    findings.extend(lists_differ(input));
-    findings.extend(number_of_voters(input));
-    nodes(input, findings);
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    unstarted(view, findings);
+    duplicates(view, findings);
+    findings.extend(lists_differ(view));
+    findings.extend(number_of_voters(view));
+    nodes(view, findings);
 }
 
-fn unstarted(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for (listed, member) in input.listed() {
+fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (listed, member) in view.listed() {
         if listed.is_started() || member.health.is_healthy() {
             continue;
         }
@@ -166,7 +157,7 @@ fn unstarted(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
         let mut finding = UNSTARTED
             .finding(
                 member.subject(),
-                "it was added to the list, and no etcd has joined under that entry since",
+                "no etcd process has joined as this member",
             )
             .shown_by(
                 "member list",
@@ -183,10 +174,10 @@ fn unstarted(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn duplicates(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
+fn duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut names: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     let mut urls: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
-    for (listed, _) in input.listed() {
+    for (listed, _) in view.listed() {
         if listed.is_started() {
             names.entry(&listed.name).or_default().push(listed.id);
         }
@@ -203,9 +194,7 @@ fn duplicates(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
     let services: Vec<&str> = urls
         .iter()
         .filter(|(url, ids)| {
-            let mut holders = input
-                .listed()
-                .filter(|(listed, _)| ids.contains(&listed.id));
+            let mut holders = view.listed().filter(|(listed, _)| ids.contains(&listed.id));
             holders.all(|(listed, _)| {
                 listed.client_urls.iter().any(|own| own == *url)
                     && listed.client_urls.iter().any(is_own)
@@ -220,7 +209,7 @@ fn duplicates(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
             .map(|(value, ids)| {
                 rule.finding(
                     Subject::Cluster,
-                    format!("one {what} stands at several entries"),
+                    format!("several members use the same {what}"),
                 )
                 .shown_by("member list", format!("{value}: members {}", id_list(&ids)))
             })
@@ -235,47 +224,14 @@ fn is_loopback(url: &str) -> bool {
     host(url).is_some_and(|h| h == "localhost" || h.starts_with("127.") || h == "::1")
 }
 
-fn lists_differ(input: &RuleInput<'_>) -> Option<Finding> {
-    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for member in input.own() {
-        if let Some(list) = member.seen.member_list.value() {
-            groups
-                .entry(list_text(list))
-                .or_default()
-                .push(member.label());
-        }
-    }
-    if groups.len() < 2 {
-        return None;
-    }
-    let mut finding = LISTS_DIFFER.finding(
-        Subject::Cluster,
-        "the members' own stores disagree about the list",
-    );
-    for (list, members) in groups {
-        finding = finding.shown_by(format!("member list of {}", members.join(", ")), list);
-    }
-    Some(finding)
+fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
+    let lists = group_by(view.own(), |m| Some(list_text(m.member_list.value()?)));
+    let finding = LISTS_DIFFER.finding(Subject::Cluster, "the members store different lists");
+    (lists.len() > 1).then(|| finding.shown_by_groups("member list", lists))
 }
 
-/// A list in a form that compares: sorted by id, URLs sorted.
-pub fn list_text(list: &[ListedMember]) -> String {
-    let mut list: Vec<_> = list.iter().collect();
-    list.sort_by_key(|m| m.id);
-    let texts: Vec<_> = list
-        .into_iter()
-        .map(|m| {
-            let mut urls = m.peer_urls.clone();
-            urls.sort();
-            let role = if m.is_learner { " learner" } else { "" };
-            format!("{} {:?}{role} {}", m.id, m.name, urls.join(","))
-        })
-        .collect();
-    texts.join("; ")
-}
-
-fn number_of_voters(input: &RuleInput<'_>) -> Option<Finding> {
-    let voters = input.quorum.voters;
+fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
+    let voters = view.quorum.voters;
     let rule = match voters {
         0 => return None,
         1 => &SINGLE,
@@ -294,11 +250,11 @@ fn number_of_voters(input: &RuleInput<'_>) -> Option<Finding> {
 
 /// Members and nodes are matched by address. A cluster of which no member matches keeps its
 /// etcd elsewhere, and then nothing can be said.
-fn nodes(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let Some(kubernetes) = &input.observation.kubernetes else {
+fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let Some(kubernetes) = &view.observation.kubernetes else {
         return;
     };
-    let matched: Vec<_> = input
+    let matched: Vec<_> = view
         .listed()
         .map(|(listed, member)| (listed, member, node_of(&kubernetes.nodes, listed, member)))
         .collect();

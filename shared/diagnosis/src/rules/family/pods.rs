@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 use super::process::source;
 
 /// What only pods can suffer from.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "pods",
     rules: &[REJECTED, IMAGE, CANNOT_START, PROBES, TERMINATION, NO_POD],
     check,
@@ -19,26 +19,24 @@ const FAILED_PROBES: i64 = 3;
 
 const REJECTED: Rule = Rule {
     id: "pod-rejected",
-    title: "the kubelet refuses to run the etcd pod",
+    title: "the kubelet rejected the etcd pod",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 12,
     condition: "the pod's phase is Failed with a reason (OutOf…, Evicted, NodeAffinity, …)",
     authority: "Kubernetes (kubelet admission, eviction)",
-    meaning: "The kubelet has turned the static pod down, and does not try the same manifest again: \
-              often because the node's resources were not known yet when it came.",
-    remedy: "Remove what the reason names, then restart the kubelet of that node.",
+    meaning: "The kubelet does not retry a static pod that it has rejected.",
+    remedy: "Fix the reported cause, then restart the kubelet.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
 const IMAGE: Rule = Rule {
     id: "pod-image",
-    title: "the image of the etcd pod cannot be had",
+    title: "the etcd image cannot be pulled",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 12,
     condition: "the container waits with ErrImagePull, ImagePullBackOff or ErrImageNeverPull",
     authority: "Kubernetes",
-    meaning: "The node has not got the image and cannot fetch it: the registry, its name in the \
-              manifest, or the image garbage collection of a node without a way out.",
-    remedy: "Load the image on the node, or mend the registry or the name.",
+    meaning: "The image is not on the node, and the registry is unreachable or lacks it.",
+    remedy: "Load the image on the node, or fix the registry or the image name.",
     reference: "https://kubernetes.io/docs/concepts/containers/images/",
 };
 const CANNOT_START: Rule = Rule {
@@ -48,9 +46,8 @@ const CANNOT_START: Rule = Rule {
     rank: rank::CAUSE + 12,
     condition: "an event FailedMount or FailedCreatePodSandBox within 15 minutes, and the member does not answer",
     authority: "Kubernetes (kubelet)",
-    meaning: "What the pod needs of its node is not there: a folder that the manifest names, or a \
-              container runtime that works.",
-    remedy: "Mend what the event names; the kubelet tries again by itself.",
+    meaning: "A host path is missing, or the container runtime is not working.",
+    remedy: "Fix the cause in the event. The kubelet retries automatically.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/debug-pods/",
 };
 const PROBES: Rule = Rule {
@@ -60,20 +57,19 @@ const PROBES: Rule = Rule {
     rank: rank::SYMPTOM + 5,
     condition: "3 failed probes or more, the last within 15 minutes",
     authority: "kubeadm's manifest (8 failures of the liveness probe restart etcd)",
-    meaning: "etcd's health page does not answer in time or says no: after a row of that the kubelet \
-              restarts etcd, which makes a slow member worse.",
-    remedy: "Find out why its health page fails; the probes only report it.",
+    meaning: "After repeated failures the kubelet restarts etcd, which slows it further.",
+    remedy: "Find out why the member's health endpoint fails.",
     reference: "https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/",
 };
 const TERMINATION: Rule = Rule {
     id: "pod-termination-message",
-    title: "etcd left a word when it ended",
+    title: "the etcd container exited with a message",
     severity: Severity::Degraded,
     rank: rank::STATE + 11,
     condition: "the container does not run and its last end has a message",
     authority: "Kubernetes (terminationMessagePath)",
-    meaning: "What the runtime or etcd itself said of the end, such as a missing mount or command.",
-    remedy: "Mend what it names.",
+    meaning: "The runtime or etcd reported why it exited, such as a missing mount.",
+    remedy: "Fix the cause in the message.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/determine-reason-pod-failure/",
 };
 const NO_POD: Rule = Rule {
@@ -83,31 +79,30 @@ const NO_POD: Rule = Rule {
     rank: rank::STATE + 9,
     condition: "etcd runs in static pods, the member's node is there, and no mirror pod on it",
     authority: "Kubernetes (kubelet)",
-    meaning: "The manifest is not in the kubelet's folder, cannot be read, or the kubelet does not \
-              run: without it nothing starts etcd there.",
-    remedy: "Look at the manifest folder of that node and at its kubelet.",
+    meaning: "The manifest is missing or invalid, or the kubelet is not running.",
+    remedy: "Check the static pod directory and the kubelet on that node.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for member in &input.members {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in &view.members {
         match &member.seen.process {
             Some(process) => {
                 if let Some(facts) = &process.pod {
-                    findings.extend(rejected(input, member, process, facts));
+                    findings.extend(rejected(view, member, process, facts));
                     findings.extend(image(member, process));
-                    findings.extend(cannot_start(input, member, process, facts));
-                    findings.extend(probes(input, member, process, facts));
+                    findings.extend(cannot_start(view, member, process, facts));
+                    findings.extend(probes(view, member, process, facts));
                     findings.extend(termination(member, process, facts));
                 }
             }
-            None => findings.extend(no_pod(input, member)),
+            None => findings.extend(no_pod(view, member)),
         }
     }
 }
 
 fn rejected(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
     facts: &PodFacts,
@@ -118,21 +113,20 @@ fn rejected(
     }
     let message = facts.message.as_deref().unwrap_or("no message");
     // RKE2's server runs the kubelet itself.
-    let unit = match input.observation.distribution() {
+    let unit = match view.observation.distribution() {
         Some(Distribution::Rke2) => "rke2-server",
         _ => "kubelet",
     };
     let node = process.node.as_deref();
     let restart = node.map(|_| {
-        input
-            .commands()
+        view.commands()
             .on_node(node, &format!("systemctl restart {unit}"))
     });
     Some(
         REJECTED
             .finding(
                 member.subject(),
-                format!("the kubelet says {reason} and does not try again"),
+                format!("the kubelet reports {reason} and does not retry"),
             )
             .shown_by(source(process), format!("{reason}: {message}"))
             .with_commands(restart),
@@ -164,7 +158,7 @@ fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Findin
 
 /// Events of these reasons that still say something of the life that the process has now, the newest last.
 fn fresh<'a>(
-    input: &'a RuleInput<'_>,
+    view: &'a ClusterView<'_>,
     process: &'a ProcessObservation,
     facts: &'a PodFacts,
     reasons: &'a [&str],
@@ -176,7 +170,7 @@ fn fresh<'a>(
     let is_fresh = move |event: &&PodEvent| {
         reasons.contains(&event.reason.as_str())
             && event.last_at.is_some_and(|at| {
-                input.now().as_second().saturating_sub(at.as_second()) < FRESH_SECONDS
+                view.now().as_second().saturating_sub(at.as_second()) < FRESH_SECONDS
             })
             && event.last_at >= process.started_at.max(last_life)
     };
@@ -184,7 +178,7 @@ fn fresh<'a>(
 }
 
 fn cannot_start(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
     facts: &PodFacts,
@@ -193,7 +187,7 @@ fn cannot_start(
         return None;
     }
     let reasons = ["FailedMount", "FailedCreatePodSandBox"];
-    let last = fresh(input, process, facts, &reasons).last()?;
+    let last = fresh(view, process, facts, &reasons).last()?;
     Some(
         CANNOT_START
             .finding(
@@ -208,12 +202,12 @@ fn cannot_start(
 }
 
 fn probes(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
     facts: &PodFacts,
 ) -> Option<Finding> {
-    let failed: Vec<&PodEvent> = fresh(input, process, facts, &["Unhealthy"]).collect();
+    let failed: Vec<&PodEvent> = fresh(view, process, facts, &["Unhealthy"]).collect();
     let count: i64 = failed.iter().map(|event| event.count).sum();
     let last = failed.last()?;
     if count < FAILED_PROBES {
@@ -222,10 +216,10 @@ fn probes(
     let finding = PROBES
         .finding(
             member.subject(),
-            format!("{count} probes failed, and the kubelet restarts etcd after a row of them"),
+            format!("{count} probes failed; repeated failures restart etcd"),
         )
         .shown_by(source(process), &last.message)
-        .with_command(input.commands().log_command(process));
+        .with_command(view.commands().log_command(process));
     // Where the member does its work, this stands for itself.
     Some(if member.health.is_healthy() {
         Finding {
@@ -254,7 +248,7 @@ fn termination(
     let reason = end.reason.as_deref().unwrap_or("ended");
     Some(
         TERMINATION
-            .finding(member.subject(), "its last run ended with these words")
+            .finding(member.subject(), "its last run left a termination message")
             .shown_by(
                 source(process),
                 format!("{reason}, exit code {}: {message}", end.exit_code),
@@ -262,11 +256,11 @@ fn termination(
     )
 }
 
-fn no_pod(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let place = input.observation.kubernetes.as_ref()?.etcd.as_ref()?;
+fn no_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let place = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.seen.node.as_ref()?;
     // With another access nobody has looked at the pods.
-    let mut processes = input
+    let mut processes = view
         .observation
         .members
         .iter()
@@ -289,7 +283,7 @@ fn no_pod(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
                 format!("node {}", node.name),
                 "no mirror pod of etcd, while other nodes have theirs",
             )
-            .with_command(input.commands().kubectl(&format!(
+            .with_command(view.commands().kubectl(&format!(
                 "get pods --all-namespaces -o wide --field-selector spec.nodeName={}",
                 node.name
             ))),

@@ -3,10 +3,10 @@
 use base::human::counted;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// The container, pod or unit that runs etcd.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
         PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, UNLISTED, UNCLEAR,
@@ -26,130 +26,122 @@ const PAUSED: Rule = Rule {
     rank: rank::CAUSE + 15,
     condition: "the runtime says paused",
     authority: "container runtime",
-    meaning: "Somebody froze the container (docker pause): it accepts connections and answers \
-              nothing. Its data are untouched.",
+    meaning: "A paused process accepts connections but does not respond. Its data is intact.",
     remedy: "Unpause it; it catches up by itself.",
     reference: "https://docs.docker.com/reference/cli/docker/container/unpause/",
 };
 const RESTARTING: Rule = Rule {
     id: "process-restarting",
-    title: "etcd ends at every start",
+    title: "etcd is in a crash loop",
     severity: Severity::Degraded,
     rank: rank::STATE + 10,
     condition: "the runtime says restarting (crash loop)",
     authority: "container runtime",
-    meaning: "The process ends soon after each start and the runtime starts it again. The end of \
-              its log says why.",
+    meaning: "The process exits soon after every start. Its log shows why.",
     remedy: "Read the end of its log.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const EXITED: Rule = Rule {
     id: "process-exited",
-    title: "the etcd process has ended",
+    title: "etcd is not running",
     severity: Severity::Degraded,
     rank: rank::STATE + 8,
     condition: "the runtime says exited",
     authority: "container runtime",
-    meaning: "The process was stopped, or ended and is not started again.",
-    remedy: "Find out why it ended (its log, who stopped it), then start it.",
+    meaning: "The process was stopped, or it exited and was not restarted.",
+    remedy: "Check its log to see why it stopped, then start it.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {
     id: "process-created",
-    title: "the etcd container was made but never ran",
+    title: "the etcd container was created but never started",
     severity: Severity::Degraded,
     rank: rank::STATE + 9,
     condition: "the runtime says created",
     authority: "container runtime",
-    meaning: "The runtime could not start it (a mount, a port, the image's command), or nobody did.",
+    meaning: "Nobody started it, or a mount, a port or the command is wrong.",
     remedy: "Read the runtime's error and start it.",
     reference: "https://docs.docker.com/reference/cli/docker/container/start/",
 };
 pub(super) const OOM: Rule = Rule {
     id: "process-oom",
-    title: "the kernel ended etcd for lack of memory",
+    title: "etcd was killed for running out of memory",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 10,
     condition: "the runtime says OOM-killed and the process does not run, or restarted within the last hour",
     authority: "kernel",
-    meaning: "etcd needed more memory than its limit or the machine has: a large database (it is \
-              mapped whole), many watchers, or large ranges.",
-    remedy: "Raise the memory limit or free memory on the node, then look at the size of the \
-             database.",
+    meaning: "A large database, many watchers or large range requests exhausted its memory.",
+    remedy: "Raise the memory limit or free up memory, then check the database size.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
 /// Only the log tells it: from outside it is a port that answers nothing.
 pub(super) const LOCKED: Rule = Rule {
     id: "db-locked",
-    title: "the database file is held by another process",
+    title: "the database is locked by another process",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 10,
     condition: "the log says that the database file is locked or takes more than 10 s to open",
     authority: "etcd (server/storage/backend.go)",
-    meaning: "etcd waits for an exclusive lock on member/snap/db: a second etcd, a left-over \
-              container, a duplicate static pod or a backup program holds it; or the disk is so \
-              slow that opening takes that long. The data are untouched.",
-    remedy: "Find who holds the file (`fuser -v …/member/snap/db` on the node) and end that, not \
-             this member.",
+    meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
+              very slow. The data is intact.",
+    remedy: "Find that process with `fuser -v …/member/snap/db` on the node, and stop it.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 const RESTARTED: Rule = Rule {
     id: "process-restarts",
-    title: "etcd was restarted often",
+    title: "etcd restarted repeatedly",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "5 restarts or more and up for less than an hour",
     authority: "cozystack etcd-operator (5 restarts)",
-    meaning: "It runs now, but the runtime had to start it again several times a short while ago.",
+    meaning: "It is running now, but it was restarted several times recently.",
     remedy: "Read its log from before the last start.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const UNLISTED: Rule = Rule {
     id: "process-not-a-member",
-    title: "an etcd process runs that the member list does not name",
+    title: "a running etcd process is not in the member list",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "a running etcd process belongs to no entry of the list",
     authority: "kubectl-etcd",
-    meaning: "A removed member still runs with its old data, a container set aside came back with \
-              its restart policy, or it is another cluster's.",
-    remedy: "Find out what it is; stop it if it is a left-over. Keep its data until that is clear.",
+    meaning: "It belongs to a removed member or to another cluster.",
+    remedy: "Identify the process, and stop it if it is a leftover. Keep its data.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
 const UNCLEAR: Rule = Rule {
     id: "process-unclear",
-    title: "it cannot be told whose etcd process this is",
+    title: "an etcd process cannot be matched to a member",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "a process has the name of a member without one, and its URLs and its log do not say \
                 that it is that member's: several members or processes have that name",
     authority: "kubectl-etcd; etcd#13757",
-    meaning: "etcd permits two members of one name. What this process does is said of none of them, so \
-              that nothing is done to the wrong one.",
+    meaning: "Several members or processes share its name, so it is attributed to none of them.",
     remedy: "Compare its --initial-advertise-peer-urls and its data with the member list before it is \
              started, stopped or replaced.",
     reference: "https://github.com/etcd-io/etcd/issues/13757",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for member in &input.members {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in &view.members {
         let Some(process) = &member.seen.process else {
             continue;
         };
         if member.listed().is_none() {
-            let unclear = unclear(input, member, process);
-            findings.extend(unclear.or_else(|| unlisted(input, member, process)));
+            let unclear = unclear(view, member, process);
+            findings.extend(unclear.or_else(|| unlisted(view, member, process)));
             continue;
         }
-        findings.extend(state(input, member, process));
-        findings.extend(out_of_memory(input, member, process));
-        findings.extend(restarts(input, member, process));
+        findings.extend(state(view, member, process));
+        findings.extend(out_of_memory(view, member, process));
+        findings.extend(restarts(view, member, process));
     }
 }
 
 fn state(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
@@ -167,7 +159,7 @@ fn state(
             ..RESTARTING
                 .finding(
                     member.subject(),
-                    "it has just started: it answers, and its pod's status is older",
+                    "it has just started: it answers, but its pod status is not updated yet",
                 )
                 .rated(Severity::Info)
                 .shown_by(source(process), state_text(process))
@@ -176,23 +168,23 @@ fn state(
     let (rule, cause, command) = match process.state {
         ProcessState::Paused => (
             &PAUSED,
-            "its container was frozen and holds its connections without answering",
-            input.commands().unpause_command(process),
+            "it accepts connections but cannot respond",
+            view.commands().unpause_command(process),
         ),
         ProcessState::Restarting => (
             &RESTARTING,
-            "it ends soon after each start",
-            Some(input.commands().log_command(process)),
+            "it exits soon after every start",
+            Some(view.commands().log_command(process)),
         ),
         ProcessState::Exited => (
             &EXITED,
-            "it was stopped or ended, and nothing starts it again",
-            input.commands().start_command(process),
+            "it was stopped, or it exited and was not restarted",
+            view.commands().start_command(process),
         ),
         ProcessState::Created => (
             &CREATED,
             "the runtime could not start it, or nobody did",
-            input.commands().start_command(process),
+            view.commands().start_command(process),
         ),
         ProcessState::Running | ProcessState::Unknown => return None,
     };
@@ -205,12 +197,12 @@ fn state(
     let is_down = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     if is_down && process.config.is_true("force-new-cluster") {
         finding = finding.remedied(
-            "Do not start it as it is: its settings have force-new-cluster, so it would make itself a \
-             cluster of one and the others would leave. Take that away first.",
+            "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
+             removes all other members.",
         );
     }
     if process.state == ProcessState::Exited {
-        finding = finding.with_command(input.commands().log_command(process));
+        finding = finding.with_command(view.commands().log_command(process));
     }
     Some(finding.with_commands(command))
 }
@@ -242,11 +234,11 @@ fn state_text(process: &ProcessObservation) -> String {
 }
 
 fn out_of_memory(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
-    if !process.oom_killed || (member.health.is_healthy() && !restarted_lately(input, process)) {
+    if !process.oom_killed || (member.health.is_healthy() && !restarted_lately(view, process)) {
         return None;
     }
     let finding = OOM
@@ -258,7 +250,7 @@ fn out_of_memory(
             source(process),
             format!("OOMKilled, {}", state_text(process)),
         )
-        .with_command(input.commands().inspect_command(process));
+        .with_command(view.commands().inspect_command(process));
     Some(if member.health.is_healthy() {
         finding.rated(Severity::Warning)
     } else {
@@ -270,7 +262,7 @@ fn out_of_memory(
 const LONG_SECONDS: i64 = 24 * 3600;
 
 fn restarts(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
@@ -278,7 +270,7 @@ fn restarts(
     let running = process.state == ProcessState::Running;
     if !running
         || count < MANY_RESTARTS
-        || !restarted_lately(input, process)
+        || !restarted_lately(view, process)
         || ended_a_long_life(process)
     {
         return None;
@@ -287,12 +279,12 @@ fn restarts(
         .finding(
             member.subject(),
             format!(
-                "it ended {} and has been up for less than an hour",
+                "it exited {} and has been up for less than an hour",
                 counted(count, "time")
             ),
         )
         .shown_by(source(process), state_text(process))
-        .with_command(input.commands().log_command(process));
+        .with_command(view.commands().log_command(process));
     // Where it does not answer either, the restarts explain that.
     Some(if member.health.is_healthy() {
         finding
@@ -316,20 +308,20 @@ fn ended_a_long_life(process: &ProcessObservation) -> bool {
     })
 }
 
-fn restarted_lately(input: &RuleInput<'_>, process: &ProcessObservation) -> bool {
+fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
     process.started_at.is_some_and(|started| {
-        input.now().as_second().saturating_sub(started.as_second()) < SETTLED_SECONDS
+        view.now().as_second().saturating_sub(started.as_second()) < SETTLED_SECONDS
     })
 }
 
 /// A process that may be a listed member's, by its name.
 fn unclear(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
     let name = process.config.get("name")?;
-    let namesakes: Vec<String> = input
+    let namesakes: Vec<String> = view
         .listed()
         .filter(|(listed, m)| listed.name == name && m.seen.process.is_none())
         .map(|(listed, _)| format!("{} at {}", listed.id, listed.peer_urls.join(", ")))
@@ -345,17 +337,17 @@ fn unclear(
             )
             .shown_by(source(process), state_text(process))
             .shown_by("member list", format!("{name}: {}", namesakes.join("; ")))
-            .with_command(input.commands().inspect_command(process)),
+            .with_command(view.commands().inspect_command(process)),
     )
 }
 
 fn unlisted(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
     // Without a list nothing can be said to be missing from it.
-    if input.quorum.voters == 0 || process.state != ProcessState::Running {
+    if view.quorum.voters == 0 || process.state != ProcessState::Running {
         return None;
     }
     Some(
@@ -365,7 +357,7 @@ fn unlisted(
                 "it is a left-over of a removed member, or belongs to another cluster",
             )
             .shown_by(source(process), state_text(process))
-            .with_command(input.commands().inspect_command(process)),
+            .with_command(view.commands().inspect_command(process)),
     )
 }
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via};
-use crate::rules::health::listens_to_itself;
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::health::listens_to_itself;
 
 use super::certificates;
 
 /// Whether members answer.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "reachability",
     rules: &[
         BROKEN,
@@ -27,16 +27,14 @@ pub const FAMILY: Family = Family {
 
 const UNREACHABLE: Rule = Rule {
     id: "member-unreachable",
-    title: "the member cannot be reached",
+    title: "the member is unreachable",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 4,
     condition: "the dial to its client URL times out, or there is no route",
     authority: "the dial timeout in use",
-    meaning: "Packets to the member get no answer: the node is off, its network is down, or \
-              something drops the packets on the way. Whether etcd lives there cannot be told \
-              from here.",
-    remedy: "Check the node's power and network, and firewalls between here, the members and it, \
-             on ports 2379 and 2380. Do not replace it while it may still run.",
+    meaning: "The node is off, or packets are dropped on the way. etcd may still be running.",
+    remedy: "Check the node, its network and any firewall on ports 2379 and 2380. Do not replace \
+             the member while it may be running.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const REFUSED: Rule = Rule {
@@ -46,21 +44,19 @@ const REFUSED: Rule = Rule {
     rank: rank::SYMPTOM + 3,
     condition: "the connection to its client URL is refused",
     authority: "TCP",
-    meaning: "The host answers, but no etcd listens: it has ended, it crashes before it listens, \
-              or its client URL is wrong.",
-    remedy: "Look at the etcd process on that host and at the end of its log.",
+    meaning: "etcd has exited, crashes during startup, or has a wrong client URL.",
+    remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const NO_ANSWER: Rule = Rule {
     id: "member-no-answer",
-    title: "the member accepts connections and answers nothing",
+    title: "the member accepts connections but does not respond",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 5,
     condition: "connected, but no call is answered within the command timeout",
     authority: "the command timeout in use",
-    meaning: "The port is open, but etcd behind it is frozen, waits for its database file (held by \
-              another process, or walked page by page on a slow disk), or its disk hangs.",
-    remedy: "Look at the process's state, at who holds member/snap/db, and at the disk.",
+    meaning: "etcd is frozen, or it is waiting for a quorum, its database lock or its disk.",
+    remedy: "Check the process, the lock on member/snap/db, and the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
 const NAME: Rule = Rule {
@@ -70,20 +66,18 @@ const NAME: Rule = Rule {
     rank: rank::SYMPTOM + 4,
     condition: "the host name of its client URL does not resolve",
     authority: "DNS",
-    meaning: "The client URL names a host that is not known on this machine; the members may well \
-              know it.",
+    meaning: "This machine cannot resolve the name. The other members may be able to.",
     remedy: "Fix DNS or run the check where the name resolves.",
     reference: "https://etcd.io/docs/latest/op-guide/clustering/",
 };
-const NO_QUORUM_READ: Rule = Rule {
+pub(crate) const NO_QUORUM_READ: Rule = Rule {
     id: "no-quorum-read",
-    title: "the member lives but cannot confirm a read",
+    title: "the member is running but cannot serve linearizable reads",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 2,
     condition: "status or a serializable read is answered, a linearizable read is not",
     authority: "etcd API guarantees",
-    meaning: "It serves its own copy of the data, but has no contact with a leader that has a \
-              quorum.",
+    meaning: "It has no contact with a leader that has a quorum.",
     remedy: "Check its peer port (2380) to and from the other members.",
     reference: "https://etcd.io/docs/latest/learning/api_guarantees/",
 };
@@ -94,20 +88,20 @@ const SERVER_ERROR: Rule = Rule {
     rank: rank::SYMPTOM + 6,
     condition: "a read is answered with an error of etcd's own",
     authority: "etcd API",
-    meaning: "etcd runs, but refuses the request; its own words say why.",
-    remedy: "Follow the error's text.",
+    meaning: "etcd is running but rejects the request.",
+    remedy: "Fix the cause that the error reports.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const BROKEN: Rule = Rule {
     id: "member-connection-breaks",
-    title: "the connection to the member breaks",
+    title: "the connection to the member is dropped",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 3,
     condition: "connected, and the connection ends without an answer",
     authority: "TCP",
-    meaning: "Something takes the connection and drops it: an etcd that ends just then, a proxy \
-              with nothing behind it, or another program.",
-    remedy: "Look at the etcd process on that host and at the end of its log.",
+    meaning: "etcd exited during the request, or a proxy or another program closed the \
+              connection.",
+    remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const TLS: Rule = Rule {
@@ -123,7 +117,7 @@ const TLS: Rule = Rule {
 };
 const PLAIN_HTTP: Rule = Rule {
     id: "member-plain-http",
-    title: "the member speaks plain HTTP where TLS is expected, or the reverse",
+    title: "the member uses plain HTTP where TLS is expected, or the reverse",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 6,
     condition: "its port answers in the other protocol, while other members answer",
@@ -145,42 +139,53 @@ const NOT_ETCD: Rule = Rule {
 };
 const NOT_ASKED: Rule = Rule {
     id: "member-not-asked",
-    title: "the member could not be asked",
+    title: "the member could not be checked",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM,
     condition: "a listed member has no endpoint that can be asked from here",
     authority: "kubectl-etcd",
-    meaning: "There is no way to the member with the access in use, so nothing is known of it.",
-    remedy: "Give its endpoint with `--endpoints`, or a Docker engine with `--docker-host`.",
+    meaning: "The access method in use cannot reach this member.",
+    remedy: "Pass its endpoint with `--endpoints`, or reach its node with `--ssh`.",
     reference: "docs/guides/access.md",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for (_, member) in input.listed() {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (_, member) in view.listed() {
         if member.health.is_healthy() {
             continue;
         }
-        if let Some(finding) = silent(input, member).or_else(|| partial(input, member)) {
+        if let Some(finding) = silent(view, member).or_else(|| partial(view, member)) {
             findings.push(finding);
         }
     }
 }
 
 /// Nothing of etcd's API answered.
-fn silent(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.seen.answered() {
         return None;
     }
     let Some(error) = member.api_error() else {
-        return not_asked(input, member);
+        return not_asked(view, member);
     };
+    if view.waits_for_quorum(member) {
+        let cause = "a restarted member accepts connections but serves no requests until a leader \
+                     is elected";
+        return Some(
+            NO_ANSWER
+                .finding(member.subject(), cause)
+                .titled("the member is probably waiting for a quorum")
+                .shown_by(member.endpoint(), &error.message)
+                .remedied("Keep this member and its data as they are, and restore the quorum."),
+        );
+    }
     let (rule, cause) = match error.kind {
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => (
             &UNREACHABLE,
-            "no packet comes back from its address, so it is not known whether etcd runs there",
+            "its address does not respond, so it is unknown whether etcd is running",
         ),
         ProbeErrorKind::Refused if listens_to_itself(member.seen) => {
-            (&NOT_ASKED, "it takes clients on its own machine only")
+            (&NOT_ASKED, "it listens only on loopback")
         }
         ProbeErrorKind::Refused if member.health.is_unknown() => (
             &REFUSED,
@@ -189,13 +194,13 @@ fn silent(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
         ProbeErrorKind::Refused => (&REFUSED, "its host answers, but no etcd listens there"),
         ProbeErrorKind::NoAnswer | ProbeErrorKind::HandshakeTimeout => (
             &NO_ANSWER,
-            "the port is open, but etcd behind it is frozen or waits for its database or disk",
+            "etcd is frozen, or it is waiting for its database or disk",
         ),
         ProbeErrorKind::Dns => (&NAME, "its client URL names a host unknown on this machine"),
         ProbeErrorKind::Server | ProbeErrorKind::NoLeader => {
             (&SERVER_ERROR, "etcd runs there and refuses the call")
         }
-        ProbeErrorKind::Other => (&BROKEN, "something there takes the connection and drops it"),
+        ProbeErrorKind::Other => (&BROKEN, "the connection closed without a response"),
         // If nobody answers, it is more likely our side: then the family "access" speaks.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
@@ -204,7 +209,7 @@ fn silent(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
         ),
         ProbeErrorKind::CertificateExpired => (
             &certificates::EXPIRED,
-            "its certificate is out of its validity",
+            "its certificate is expired or not yet valid",
         ),
         ProbeErrorKind::CertificateName => (
             &certificates::ADDRESS_REFUSED,
@@ -224,26 +229,23 @@ fn silent(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let finding = rule
         .finding(member.subject(), cause)
         .shown_by(format!("dial of {}", member.endpoint()), &error.message);
-    Some(advise(input, member, finding))
+    Some(advise(view, member, finding))
 }
 
-fn not_asked(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn not_asked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let unstarted = member.listed().is_some_and(|l| !l.is_started());
     if unstarted || member.seen.process.is_some() {
         return None;
     }
     let reason = member.health.reason().unwrap_or_default();
     let finding = NOT_ASKED
-        .finding(
-            member.subject(),
-            "the access in use has no way to this member",
-        )
+        .finding(member.subject(), "the access method in use cannot reach it")
         .shown_by("access", reason);
-    Some(advise(input, member, finding))
+    Some(advise(view, member, finding))
 }
 
 /// Something answered, but not the read that counts.
-fn partial(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn partial(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if !member.seen.answered() || !matches!(member.health, MemberHealth::Unhealthy { .. }) {
         return None;
     }
@@ -260,34 +262,34 @@ fn partial(input: &RuleInput<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let finding = rule
         .finding(
             member.subject(),
-            "it answers from its own copy, but gets no confirmation from a leader with a quorum",
+            "it has no contact with a leader that has a quorum",
         )
         .shown_by(
             format!("linearizable read of {}", member.endpoint()),
             &error.message,
         );
-    Some(advise(input, member, finding))
+    Some(advise(view, member, finding))
 }
 
 /// A replacement is advised only for what is known to be dead, never for what may live.
-fn advise(input: &RuleInput<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
+fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let looking = member.seen.process.as_ref().map(|process| {
         if process.state == ProcessState::Running {
-            input.commands().inspect_command(process)
+            view.commands().inspect_command(process)
         } else {
-            input.commands().log_command(process)
+            view.commands().log_command(process)
         }
     });
-    let again = input.commands().health_command();
+    let again = view.commands().health_command();
     let mut finding = finding.with_commands(looking).with_command(again);
     let log_tells_why = [REFUSED.id, NO_ANSWER.id, BROKEN.id].contains(&finding.id.as_str());
     if log_tells_why
         && member.seen.process.is_none()
-        && input.observation.access.via == Via::Endpoints
+        && view.observation.access.via == Via::Endpoints
     {
         finding.remedy.text.push_str(
-            " Endpoints alone do not show the log: add `--docker-host URL` of its node, or give the \
-             log to `kubectl etcd-health logs -`.",
+            " To include its log, add `--ssh USER@HOST`, or pipe the log to `kubectl etcd-health \
+             logs -`.",
         );
     }
     finding

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, ProcessKind, ProcessState, Severity, Subject};
-use crate::rules::{Family, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, Rule, rank};
 
 use super::process;
 
 /// What would help on the day something breaks, and is off.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "safeguards",
     rules: &[CORRUPTION_CHECKS, RESTART_POLICY],
     check,
@@ -14,30 +14,27 @@ pub const FAMILY: Family = Family {
 
 const CORRUPTION_CHECKS: Rule = Rule {
     id: "corruption-checks-off",
-    title: "etcd does not compare its data at start",
+    title: "the initial corruption check is disabled",
     severity: Severity::Info,
     rank: rank::OWN,
     condition: "the flags and environment of a running member turn on neither the initial \
                 corruption check nor the feature gate InitialCorruptCheck",
     authority: "etcd data corruption guide",
-    meaning: "With the check on, a member whose data differ from the others' refuses to start \
-              instead of serving them.",
-    remedy: "When the member's flags are changed next, add \
-             --experimental-initial-corrupt-check=true (3.4, 3.5) or \
-             --feature-gates=InitialCorruptCheck=true (3.6).",
+    meaning: "With the check, a member with inconsistent data refuses to start.",
+    remedy: "Add --experimental-initial-corrupt-check=true (3.4, 3.5) or \
+             --feature-gates=InitialCorruptCheck=true (3.6 and later).",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
 const RESTART_POLICY: Rule = Rule {
     id: "restart-policy",
-    title: "etcd does not come back by itself",
+    title: "etcd does not restart automatically",
     severity: Severity::Info,
     rank: rank::OWN,
     condition: "the container of a running member has another restart policy than always or \
                 unless-stopped",
     authority: "Docker; RKE1 uses always",
-    meaning: "After the engine or the node restarts, this member stays down until somebody, or a unit \
-              of the node, starts it.",
-    remedy: "Set the policy: it needs no restart.",
+    meaning: "After a reboot this member stays down, unless a service starts it.",
+    remedy: "Set the restart policy. This does not restart the container.",
     reference: "https://docs.docker.com/engine/containers/start-containers-automatically/",
 };
 
@@ -46,9 +43,9 @@ const CHECKS: &[&str] = &[
     "initial-corrupt-check",
 ];
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut unchecked = Vec::new();
-    for (_, member) in input.listed() {
+    for (_, member) in view.listed() {
         let Some(seen) = &member.seen.process else {
             continue;
         };
@@ -76,7 +73,7 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
                         format!("its container has the restart policy {policy:?}"),
                     )
                     .shown_by(process::source(seen), format!("restart policy {policy}"))
-                    .with_command(input.commands().restart_always_command(seen)),
+                    .with_command(view.commands().restart_always_command(seen)),
             );
         }
     }
@@ -85,7 +82,7 @@ fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
             CORRUPTION_CHECKS
                 .finding(
                     Subject::Cluster,
-                    "a member whose data differ would start and serve them",
+                    "a member with inconsistent data would start and serve it",
                 )
                 .shown_by("flags of the processes", unchecked.join(", ")),
         );

@@ -3,10 +3,10 @@
 use base::human::human_bytes;
 
 use crate::model::{Finding, Severity, Status};
-use crate::rules::{Family, MemberView, Rule, RuleInput, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// The size of the database.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "space",
     rules: &[QUOTA, FRAGMENTED],
     check,
@@ -16,20 +16,19 @@ pub const FAMILY: Family = Family {
 const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
 const MIB: f64 = 1024.0 * 1024.0;
 
-const QUOTA: Rule = Rule {
+pub(crate) const QUOTA: Rule = Rule {
     id: "db-near-quota",
-    title: "the database comes close to its quota",
+    title: "the database is close to its quota",
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "database size over quota: from 80 % warning, from 95 % critical",
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
-    meaning: "At 100 % etcd raises NOSPACE and takes no writes any more.",
-    remedy: "Defragment each member one at a time (the leader last) if much of it is free; else \
-             find out what fills it (events, secrets of helm releases, custom resources), or \
-             raise --quota-backend-bytes (8 GiB at most is advised).",
+    meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
+    remedy: "If much of it is free, defragment one member at a time, the leader last. Otherwise \
+             find out what fills it, or raise --quota-backend-bytes to at most 8 GiB.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
 };
-const FRAGMENTED: Rule = Rule {
+pub(crate) const FRAGMENTED: Rule = Rule {
     id: "db-fragmented",
     title: "much of the database file is free space",
     severity: Severity::Warning,
@@ -37,23 +36,21 @@ const FRAGMENTED: Rule = Rule {
     condition: "more than 45 % of a file of 100 MB or more is free, or more than half where over \
                 100 MiB are in use",
     authority: "cluster-etcd-operator (45 %, 100 MB), etcd mixin (0.5, 100 MiB)",
-    meaning: "Deleted and compacted revisions leave free pages in the file; they count towards \
-              the quota until the file is defragmented.",
-    remedy: "Defragment this member; it does not answer meanwhile, so one member at a time, the \
-             leader last.",
+    meaning: "Free pages count towards the quota until the database is defragmented.",
+    remedy: "Defragment one member at a time, the leader last. A member is unavailable meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#defragmentation",
 };
 
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    for member in input.own() {
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in view.own() {
         if let Some(status) = member.seen.status.value() {
-            findings.extend(quota(input, member, status));
-            findings.extend(fragmentation(input, member, status));
+            findings.extend(quota(view, member, status));
+            findings.extend(fragmentation(view, member, status));
         }
     }
 }
 
-fn quota(input: &RuleInput<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
+fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
     let (quota, whose) = quota_bytes(member, status)?;
     let share = share(status.db_size_bytes, quota)?;
     let severity = match share {
@@ -80,25 +77,24 @@ fn quota(input: &RuleInput<'_>, member: &MemberView<'_>, status: &Status) -> Opt
                 human_bytes(status.db_size_in_use_bytes)
             ),
         );
-    Some(defragment(input, member, finding, may_shrink(status)))
+    Some(defragment(view, member, finding, may_shrink(status)))
 }
 
 /// A member rewrites its whole database when it is defragmented, and does not answer meanwhile: not while
 /// another one is missing, and never the last good copy.
 fn defragment(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
     is_worth_it: bool,
 ) -> Finding {
-    if input.quorum.healthy_voters < input.quorum.voters {
+    if view.quorum.healthy_voters < view.quorum.voters {
         return finding.remedied(
-            "See first that every member is healthy, then compact and defragment one at a time. Until then \
-             this one is needed as it is.",
+            "Wait until every member is healthy, then compact and defragment one at a time.",
         );
     }
     finding
-        .with_commands(is_worth_it.then(|| input.commands().etcdctl_command(member.seen, "defrag")))
+        .with_commands(is_worth_it.then(|| view.commands().etcdctl_command(member.seen, "defrag")))
 }
 
 /// Whether a defragmentation, for which the member stands still, would win anything; before 3.4 that is
@@ -108,36 +104,23 @@ fn may_shrink(status: &Status) -> bool {
     in_use.is_none_or(|share| share < 0.9)
 }
 
-/// What etcd says itself (3.6), its metric, its flag, else the default.
+/// The quota and its source. `None` if a negative value disables it.
 fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
-    if status.db_size_quota_bytes > 0 {
-        return Some((status.db_size_quota_bytes, "from its status"));
-    }
-    let metric = member
-        .seen
-        .metrics
-        .value()
-        .and_then(|m| m.now.values.get("etcd_server_quota_backend_bytes"));
-    if let Some(bytes) = metric.filter(|b| **b > 0.0) {
-        // Quotas are far below 2^53.
-        #[allow(clippy::cast_possible_truncation)]
-        return Some((*bytes as i64, "from its metrics"));
-    }
-    let flag = member
-        .seen
-        .process
-        .as_ref()
-        .and_then(|p| p.config.get("quota-backend-bytes"));
-    match flag.and_then(|f| f.parse::<i64>().ok()) {
-        // A negative quota turns it off.
-        Some(bytes) if bytes < 0 => None,
-        Some(bytes) if bytes > 0 => Some((bytes, "from its flags")),
-        _ => Some((DEFAULT_QUOTA_BYTES, "etcd's default")),
-    }
+    let (metrics, process) = (member.seen.metrics.value(), member.seen.process.as_ref());
+    let metric = metrics.and_then(|m| m.now.values.get("etcd_server_quota_backend_bytes"));
+    let flag = process.and_then(|p| p.config.get("quota-backend-bytes")?.parse().ok());
+    let sources = [
+        (status.db_size_quota_bytes, "from its status"),
+        (metric.map_or(0, |bytes| *bytes as i64), "from its metrics"),
+        (flag.unwrap_or(0), "from its flags"),
+        (DEFAULT_QUOTA_BYTES, "etcd's default"),
+    ];
+    let quota = sources.into_iter().find(|(bytes, _)| *bytes != 0);
+    quota.filter(|(bytes, _)| *bytes > 0)
 }
 
 fn fragmentation(
-    input: &RuleInput<'_>,
+    view: &ClusterView<'_>,
     member: &MemberView<'_>,
     status: &Status,
 ) -> Option<Finding> {
@@ -166,7 +149,7 @@ fn fragmentation(
                 (1.0 - in_use) * 100.0
             ),
         );
-    Some(defragment(input, member, finding, true))
+    Some(defragment(view, member, finding, true))
 }
 
 #[allow(clippy::cast_precision_loss)]

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeMap;
-
-use crate::model::{Finding, Severity, Subject, Version};
-use crate::rules::{Family, Rule, RuleInput, rank};
+use crate::model::{Finding, MemberObservation, Severity, Subject};
+use crate::releases::{self, Releases};
+use crate::rules::{ClusterView, Family, Rule, rank};
+use crate::view::group_by;
 
 /// etcd's versions.
-pub const FAMILY: Family = Family {
+pub(crate) const FAMILY: Family = Family {
     name: "versions",
     rules: &[
         SKEW,
@@ -26,8 +26,7 @@ const SKEW: Rule = Rule {
     rank: rank::OWN,
     condition: "the members' minor versions are one apart",
     authority: "etcd upgrade guides",
-    meaning: "That is the state in the middle of an upgrade. The cluster works as the lower \
-              version; it is not meant to stay so.",
+    meaning: "This is normal only during an upgrade.",
     remedy: "Finish the upgrade, one member at a time.",
     reference: "https://etcd.io/docs/latest/upgrades/",
 };
@@ -48,10 +47,10 @@ const STORAGE: Rule = Rule {
     title: "the members' storage versions differ",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "members that tell a storage version (from 3.6) tell different ones",
+    condition: "members report different storage versions (3.6 and later)",
     authority: "etcd-diagnosis",
     meaning: "The databases have different formats: an upgrade or downgrade stopped halfway.",
-    remedy: "Finish the upgrade or the downgrade (`etcdctl downgrade` shows its state).",
+    remedy: "Finish the upgrade or downgrade. `etcdctl endpoint status` shows its state.",
     reference: "https://etcd.io/docs/latest/downgrades/downgrading-etcd/",
 };
 const INCONSISTENCY: Rule = Rule {
@@ -59,119 +58,103 @@ const INCONSISTENCY: Rule = Rule {
     title: "this etcd version can corrupt data",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "a member runs 3.5.0, 3.5.1 or 3.5.2",
+    condition: "a member runs 3.5.0 to 3.5.5 (warning), up to 3.5.22, or 3.6.0 to 3.6.4 (info)",
     authority: "etcd#13766",
-    meaning: "When such a member is killed under load, its data may differ from the others' \
-              afterwards, without a word.",
-    remedy: "Upgrade to the newest 3.5 soon, and compare HashKV (this check does).",
+    meaning: "A crash or a defragmentation can silently make a member's data differ.",
+    remedy: "Upgrade to the latest patch release. Until then, defragment only healthy members.",
     reference: "https://github.com/etcd-io/etcd/issues/13766",
 };
 const REMOVAL_PANIC: Rule = Rule {
     id: "version-removal-panic",
-    title: "this etcd version panics after a member was removed",
+    title: "this etcd version can panic after a member is removed",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "a member runs 3.5.0",
+    condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3 (etcd#20340)",
     authority: "etcd#13196; seen live",
-    meaning: "After a member is removed, the others panic at their next restart.",
-    remedy: "Upgrade to 3.5.1 or later before any member is removed or replaced.",
+    meaning: "After a member is removed, the others can panic at their next restart.",
+    remedy: "Upgrade to the latest patch release before you remove or replace a member.",
     reference: "https://github.com/etcd-io/etcd/issues/13196",
 };
 const END_OF_LIFE: Rule = Rule {
     id: "version-end-of-life",
-    title: "this etcd version gets no fixes any more",
+    title: "this etcd version is no longer maintained",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "a member runs 3.4 (its last release came in May 2026) or older",
+    condition: "a member runs 3.4 (last released in June 2026) or older",
     authority: "etcd releases",
-    meaning: "Security and corruption fixes do not come to it any more.",
-    remedy: "Plan an upgrade, one minor version at a time; with Kubernetes, the one that its \
-             version names.",
+    meaning: "It receives no security or data corruption fixes.",
+    remedy: "Upgrade one minor version at a time, to a version that your Kubernetes supports.",
     reference: "https://etcd.io/docs/latest/op-guide/versioning/",
 };
 
-/// The oldest minor version that still gets fixes.
-const OLDEST_MAINTAINED: (u32, u32) = (3, 5);
-
-fn check(input: &RuleInput<'_>, findings: &mut Vec<Finding>) {
-    let mut versions: BTreeMap<Version, Vec<&str>> = BTreeMap::new();
-    for member in input.own() {
-        if let Some(version) = member.seen.version() {
-            versions.entry(version).or_default().push(member.label());
-        }
-    }
-    findings.extend(skew(&versions));
-    findings.extend(storage(input));
-    let bad = |rule: &Rule, cause: &str, is_bad: &dyn Fn(Version) -> bool| {
-        let hit: Vec<_> = versions.iter().filter(|(v, _)| is_bad(**v)).collect();
-        (!hit.is_empty()).then(|| {
-            let finding = rule.finding(Subject::Cluster, cause);
-            hit.into_iter()
-                .fold(finding, |finding, (version, members)| {
-                    finding.shown_by(
-                        format!("status of {}", members.join(", ")),
-                        version.to_string(),
-                    )
-                })
-        })
-    };
-    findings.extend(bad(
+/// The worst defect of each rule comes first, because its cause is the one that is shown.
+const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
+    (
         &INCONSISTENCY,
-        "3.5.0 to 3.5.2 can lose or double changes when they are killed",
-        &|v| v >= Version::new(3, 5, 0) && v <= Version::new(3, 5, 2),
-    ));
-    findings.extend(bad(
+        releases::INCONSISTENT_AFTER_CRASH,
+        Severity::Warning,
+        "a member that is killed under load can lose or repeat writes",
+    ),
+    (
+        &INCONSISTENCY,
+        releases::INCONSISTENT_AFTER_DEFRAG_CRASH,
+        Severity::Warning,
+        "a crash during defragmentation can leave a member at a different revision",
+    ),
+    (
+        &INCONSISTENCY,
+        releases::DEFRAG_RACES_SNAPSHOT,
+        Severity::Info,
+        "defragmenting a member while it receives a snapshot can corrupt its data",
+    ),
+    (
         &REMOVAL_PANIC,
-        "3.5.0 panics when it replays a removal at its start",
-        &|v| v == Version::new(3, 5, 0),
-    ));
-    findings.extend(bad(
+        releases::PANICS_AFTER_REMOVAL,
+        Severity::Warning,
+        "it panics when it replays a member removal at startup",
+    ),
+    (
+        &REMOVAL_PANIC,
+        releases::PANICS_AFTER_LEARNER_REMOVAL,
+        Severity::Warning,
+        "it can panic at startup after a member that joined as a learner was removed",
+    ),
+    (
         &END_OF_LIFE,
-        "releases of this minor version have ended",
-        &|v| v.minor_pair() < OLDEST_MAINTAINED,
-    ));
-}
+        releases::END_OF_LIFE,
+        Severity::Info,
+        "this minor version gets no more releases",
+    ),
+];
 
-fn storage(input: &RuleInput<'_>) -> Option<Finding> {
-    let mut told: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for member in input.own() {
-        let version = member
-            .seen
-            .status
-            .value()
-            .map(|s| s.storage_version.as_str());
-        if let Some(version) = version.filter(|v| !v.is_empty()) {
-            told.entry(version).or_default().push(member.label());
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for (rule, releases, severity, cause) in DEFECTS {
+        let affected = group_by(view.own(), |m| {
+            m.version().filter(|v| releases.contains(*v))
+        });
+        if !affected.is_empty() {
+            let finding = rule.finding(Subject::Cluster, *cause).rated(*severity);
+            findings.push(finding.shown_by_groups("status", affected));
         }
     }
-    (told.len() > 1).then(|| {
-        let finding = STORAGE.finding(Subject::Cluster, "an upgrade or downgrade stopped halfway");
-        told.iter().fold(finding, |finding, (version, members)| {
-            finding.shown_by(format!("status of {}", members.join(", ")), *version)
-        })
-    })
-}
-
-fn skew(versions: &BTreeMap<Version, Vec<&str>>) -> Option<Finding> {
-    let lowest = versions.keys().next()?.minor_pair();
-    let highest = versions.keys().next_back()?.minor_pair();
-    if lowest == highest {
-        return None;
+    let unfinished =
+        |rule: &Rule| rule.finding(Subject::Cluster, "an upgrade or downgrade is unfinished");
+    let mut storage = group_by(view.own(), |m| {
+        Some(m.status.value()?.storage_version.as_str())
+    });
+    storage.remove("");
+    if storage.len() > 1 {
+        findings.push(unfinished(&STORAGE).shown_by_groups("status", storage));
     }
-    let wide = lowest.0 != highest.0 || highest.1 - lowest.1 > 1;
-    let rule = if wide { &WIDE_SKEW } else { &SKEW };
-    let finding = rule.finding(
-        Subject::Cluster,
-        "an upgrade was not finished, or one node was upgraded alone",
-    );
-    Some(
-        versions
-            .iter()
-            .fold(finding, |finding, (version, members)| {
-                finding.shown_by(
-                    format!("status of {}", members.join(", ")),
-                    version.to_string(),
-                )
-            }),
-    )
+    let versions = group_by(view.own(), MemberObservation::version);
+    if let Some((low, high)) = versions.keys().min().zip(versions.keys().max())
+        && low.minor_pair() != high.minor_pair()
+    {
+        let rule = if high.skips_a_minor_from(*low) {
+            &WIDE_SKEW
+        } else {
+            &SKEW
+        };
+        findings.push(unfinished(rule).shown_by_groups("status", versions));
+    }
 }

@@ -140,14 +140,19 @@ fn with_versions(versions: [&str; 3]) -> Observation {
 #[test]
 fn versions() {
     for (versions, expected) in [
-        (["3.5.30", "3.5.30", "3.5.16"], vec![]),
+        (["3.5.30", "3.5.30", "3.5.23"], vec![]),
         (["3.5.30", "3.5.30", "3.6.14"], vec!["version-skew"]),
         (["3.5.30", "3.5.30", "3.7.1"], vec!["version-skew-wide"]),
         (
             ["3.5.2", "3.5.2", "3.5.2"],
             vec!["version-data-inconsistency"],
         ),
-        (["3.5.3", "3.5.3", "3.5.3"], vec![]),
+        (["3.5.22"; 3], vec!["version-data-inconsistency"]),
+        (
+            ["3.6.3"; 3],
+            vec!["version-removal-panic", "version-data-inconsistency"],
+        ),
+        (["3.6.5"; 3], vec![]),
         (
             ["3.5.0", "3.5.1", "3.5.3"],
             vec!["version-data-inconsistency", "version-removal-panic"],
@@ -345,7 +350,7 @@ fn a_slow_way_names_the_peer() {
     }
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "peer-slow");
-    assert_eq!(finding.cause, "answers from etcd-n2 take long to come back");
+    assert_eq!(finding.cause, "the round trip to etcd-n2 is slow");
 }
 
 #[test]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::rules::{catalogue, entry};
+use crate::rules::catalogue;
 
 #[test]
 fn every_rule_explains_itself() {
     let mut seen = BTreeSet::new();
-    for rule in catalogue() {
+    for (_, rule) in catalogue() {
         assert!(seen.insert(rule.id), "{} twice", rule.id);
         for text in [
             rule.title,
@@ -26,7 +26,5 @@ fn every_rule_explains_itself() {
         );
         let known = rule.reference.starts_with("https://") || rule.reference.starts_with("docs/");
         assert!(known, "{}: {}", rule.id, rule.reference);
-        assert_eq!(entry(rule.id).map(|e| e.title), Some(rule.title));
     }
-    assert_eq!(entry("no-such-rule"), None);
 }

@@ -118,8 +118,10 @@ fn each_member_is_asked_itself_also_where_no_process_of_it_is_seen() {
             member.process = None;
         }
     }
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
-        value.hash = 7;
+    for (hash, member) in (1..).zip(&mut observation.members) {
+        if let Probe::Answered { value, .. } = &mut member.hash_kv {
+            value.hash = hash;
+        }
     }
     let commands = commands(observation);
     for index in 1..=3 {
@@ -163,6 +165,7 @@ fn a_name_from_the_cluster_is_one_word_of_the_command() {
     );
     let name = "a$(reboot)'b";
     member.label = name.to_owned();
+    member.process.as_mut().unwrap().config.flags.remove("name");
     member.listed.as_mut().unwrap().name = name.to_owned();
     let found = findings(observation);
     let command = &found[0].remedy.commands[0];
@@ -204,30 +207,26 @@ fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() 
     }
 }
 
-/// There the kubelet hears nothing from an API server once its own is down.
+/// Recorded on kubeadm 1.34.3 after the database of n2 was corrupted. It has no log lines.
 #[test]
-fn a_kubeadm_cluster_of_today_is_worked_on_from_the_node() {
-    for (version, begins) in [
-        ("v1.32.9", "kubectl etcd-replace node etcd-n2"),
-        (
-            "v1.34.3",
-            "ssh -t n2 sudo kubectl-etcd_replace node etcd-n2 --via local",
-        ),
-    ] {
-        let mut observation = cluster(3);
-        in_pods(&mut observation, Distribution::Kubeadm);
-        observation.kubernetes.as_mut().unwrap().version = Some(version.to_owned());
-        crash_loop(
-            at(&mut observation, 2),
-            &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
-        );
-        at(&mut observation, 2).node = Some(crate::model::NodeObservation {
-            name: "n2".to_owned(),
-            ..Default::default()
-        });
-        let command = findings(observation).remove(0).remedy.commands.remove(0);
-        assert!(command.starts_with(begins), "{command}");
-    }
+fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
+    let mut observation: Observation =
+        serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
+    let commands = |o: &Observation| findings(o.clone()).remove(0).remedy.commands;
+    assert_eq!(top(observation.clone()), "node-down-with-member");
+    assert_eq!(
+        commands(&observation),
+        ["kubectl etcd-health --ssh '{address}'"]
+    );
+    let panic = "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
+    set_log(&mut observation.members[1], &[panic]);
+    assert_eq!(
+        commands(&observation),
+        ["kubectl etcd-replace node n2 --ssh '{address}'"]
+    );
+    // Before 1.33 the node does not depend on its member, so the machine may be gone.
+    observation.kubernetes.as_mut().unwrap().version = Some("v1.32.9".to_owned());
+    assert_eq!(commands(&observation), [""; 0]);
 }
 
 #[test]

@@ -34,13 +34,13 @@ fn the_minority_of_differing_hashes_is_named() {
     assert!(
         finding
             .cause
-            .contains("etcd-n3 holds other data than the majority (etcd-n1, etcd-n2)")
+            .contains("the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)")
     );
     // In the container alone it would be gone with it.
-    assert!(finding.remedy.commands[0].ends_with("snapshot save /etcd-n1.snapshot"));
+    assert!(finding.remedy.commands[0].ends_with("snapshot save /etcd-n3.snapshot"));
     assert_eq!(
         finding.remedy.commands[1],
-        "docker -H ssh://root@10.0.0.1 cp etcd:/etcd-n1.snapshot ."
+        "docker -H ssh://root@10.0.0.3 cp etcd:/etcd-n3.snapshot etcd-n3.snapshot"
     );
 }
 
@@ -99,23 +99,13 @@ fn a_hash_that_failed_is_no_agreement() {
         at(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
     );
-    let replaces = |observation: Observation| {
-        let finding = findings(observation).remove(0);
-        let commands = finding.remedy.commands.join("\n");
-        assert!(commands.contains("etcd-replace node etcd-n2"), "{commands}");
-        finding.remedy.text
-    };
-    assert!(!replaces(observation.clone()).contains("equal data"));
 
     at(&mut observation, 3).hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer in 5 s");
-    let all = findings(observation.clone());
+    let all = findings(observation);
     let finding = all.iter().find(|f| f.id == "hash-not-compared").unwrap();
     assert_eq!(finding.evidence[0].text, "no answer in 5 s");
-    let advice = replaces(observation);
-    assert!(
-        advice.contains("equal data was not seen (no hash of etcd-n3 to compare)"),
-        "{advice}"
-    );
+    assert!(all[0].remedy.text.contains("(hash-unknown)"), "{all:?}");
+    assert!(!all[0].remedy.commands.concat().contains("etcd-replace"));
 }
 
 fn with_alarm(member_id: MemberId, kind: AlarmKind) -> Observation {
@@ -226,6 +216,10 @@ fn an_alarm_is_not_hidden_by_what_else_is_wrong_with_its_member() {
 
 #[test]
 fn corrupt_is_an_echo_of_the_hashes_that_show_it() {
+    assert_eq!(
+        top(with_alarm(MemberId(0), AlarmKind::Corrupt)),
+        "alarm-corrupt"
+    );
     let mut observation = with_alarm(id(3), AlarmKind::Corrupt);
     assert_eq!(top(observation.clone()), "alarm-corrupt");
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
@@ -258,6 +252,7 @@ fn the_quota_in_steps() {
         (1950, 0, Some(Severity::Critical)),
         // 3.6 tells its quota.
         (1950, 8192, None),
+        (1950, -1, None),
         (6600, 8192, Some(Severity::Warning)),
     ] {
         let mut observation = cluster(3);

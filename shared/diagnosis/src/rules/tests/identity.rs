@@ -100,12 +100,12 @@ fn a_stranger_with_more_data_is_not_to_be_replaced_nor_one_of_two_namesakes() {
     in_cluster(member, ClusterId(0xbad), MemberId(0xbad2));
     let mut namesakes = stranger.clone();
     at(&mut namesakes, 3).listed.as_mut().unwrap().name = "etcd-n2".to_owned();
-    if let Probe::Answered { value, .. } = &mut at(&mut stranger, 2).serializable_read {
+    if let Probe::Answered { value, .. } = &mut at(&mut stranger, 2).linearizable_read {
         value.header.revision = 5000;
     }
     for (observation, why) in [
-        (stranger, "it may be the one with the data"),
-        (namesakes, "two members have the name \"etcd-n2\""),
+        (stranger, "(more-data-than-here)"),
+        (namesakes, "are both named \"etcd-n2\""),
     ] {
         let finding = findings(observation).remove(0);
         assert_eq!(finding.id, "foreign-cluster");
@@ -135,7 +135,7 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
     let finding = &assessment.findings[0];
     assert_eq!(finding.id, "cluster-id-mismatch");
     assert!(finding.cause.contains(&format!(
-        "{} is exactly what its own flags make",
+        "{} is the id that its flags produce",
         made.cluster
     )));
     assert!(finding.evidence.iter().any(|e| {
@@ -254,4 +254,20 @@ fn a_smaller_cluster_in_the_place_of_a_larger_one_is_not_healthy() {
     let assessment = assess(observation);
     assert_eq!(ids(&assessment)[0], "cluster-started-anew");
     assert_eq!(assessment.verdict, Verdict::Degraded);
+}
+
+#[test]
+fn a_lone_first_member_beside_a_silent_former_member_may_have_started_over() {
+    let mut observation = cluster(2);
+    let founded = crate::view::cluster_id([id(1)]);
+    observation.cluster_id = Some(founded);
+    in_cluster(at(&mut observation, 1), founded, id(1));
+    at(&mut observation, 2).listed = None;
+    silence(
+        at(&mut observation, 2),
+        crate::model::ProbeErrorKind::NoAnswer,
+    );
+    let assessment = assess(observation);
+    assert_eq!(ids(&assessment)[0], "split-cluster");
+    assert!(assessment.summary.ends_with("the data is on etcd-n2"));
 }

@@ -84,7 +84,7 @@ fn a_second_broken_member_forbids_the_replacement() {
     let found = findings(observation);
     assert_eq!(found[0].id, "quorum-lost");
     // The stopped one first; starting the damaged one is in vain.
-    assert!(found[0].remedy.text.contains("etcd-n3 first"));
+    assert!(found[0].remedy.text.contains("Bring back etcd-n3 with"));
     assert_eq!(
         found[0].remedy.commands[0],
         "docker -H ssh://root@10.0.0.3 start etcd"
@@ -95,7 +95,7 @@ fn a_second_broken_member_forbids_the_replacement() {
         damaged
             .remedy
             .text
-            .starts_with("Do not replace it now: the cluster has no quorum.")
+            .starts_with("Do not replace it yet: the cluster has no quorum.")
     );
 }
 
@@ -165,6 +165,18 @@ fn what_kept_a_member_from_running_is_over_once_it_answers() {
     let mut observation = cluster(3);
     set_log(at(&mut observation, 2), MULTIREF);
     assert_eq!(findings(observation), []);
+}
+
+/// etcd 3.6 and later never log the end of a mismatch.
+#[test]
+fn an_old_hash_mismatch_in_the_log_yields_to_live_answers() {
+    let mut observation = cluster(3);
+    let line = r#"{"level":"warn","ts":"2026-11-22T07:59:01.500Z","caller":"etcdserver/corrupt.go:1","msg":"found different hash values from remote peer"}"#;
+    set_log(at(&mut observation, 2), &[line]);
+    assert_eq!(findings(observation.clone()), []);
+    let member = at(&mut observation, 2);
+    (member.alarms, member.hash_kv) = (Probe::NotTried, Probe::NotTried);
+    assert_eq!(top(observation), "hash-mismatch");
 }
 
 #[test]
@@ -258,7 +270,7 @@ fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     assert!(
         found[0]
             .cause
-            .contains(&format!("{made} is exactly what its own flags make")),
+            .contains(&format!("{made} is the id that its flags produce")),
         "{}",
         found[0].cause
     );

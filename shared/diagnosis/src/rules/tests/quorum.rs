@@ -2,12 +2,11 @@
 
 use proptest::prelude::*;
 
-use crate::model::{MemberHealth, Probe, ProbeErrorKind, ProcessState, Severity, Verdict, Version};
-use crate::rules::{
-    Refusal, Voter, assess, quorum_size, removal_keeps_quorum, tolerance, would_add_be_accepted,
-    would_promote_be_accepted, would_remove_be_accepted,
-};
+use crate::blockers::quorum::needed_for_add;
+use crate::model::{MemberHealth, Probe, ProbeErrorKind, ProcessState, Severity, Verdict};
+use crate::rules::assess;
 use crate::testing::*;
+use crate::view::{quorum_size, tolerance};
 
 #[test]
 fn the_arithmetic_is_the_faqs_table() {
@@ -40,7 +39,7 @@ fn a_healthy_cluster_yields_no_finding() {
     let assessment = assess(cluster(3));
     assert_eq!(
         assessment.summary,
-        "all 3 voting members are healthy; the cluster survives one more failure"
+        "all 3 voting members are healthy; the cluster can tolerate one failure"
     );
 }
 
@@ -53,7 +52,7 @@ fn one_member_is_down() {
     assert_eq!(assessment.quorum.tolerance, 0);
     assert_eq!(
         assessment.summary,
-        "1 of 3 members is down (etcd-n2); the cluster still has quorum and survives no further \
+        "1 of 3 members is down (etcd-n2); the cluster has quorum and cannot tolerate another \
          failure"
     );
 }
@@ -74,11 +73,7 @@ fn two_members_stopped_is_quorum_lost_and_no_replacement_is_advised() {
         (top.id.as_str(), top.severity),
         ("quorum-lost", Severity::Critical)
     );
-    assert!(
-        top.remedy
-            .text
-            .contains("etcd-n1 has the highest raft index seen (50000)")
-    );
+    assert!(top.remedy.text.contains("Bring back etcd-n2, etcd-n3 with"));
     assert_eq!(
         top.remedy.commands.first().map(String::as_str),
         Some("docker -H ssh://root@10.0.0.2 start etcd")
@@ -140,9 +135,9 @@ fn one_survivor_without_a_leader_means_quorum_lost_from_here() {
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::QuorumLost);
     assert!(
-        assessment.summary.contains(
-            "2 cannot be reached from here and may live, perhaps as a quorum of their own"
-        )
+        assessment
+            .summary
+            .contains("2 unreachable, which may be running, perhaps as a quorum of their own")
     );
     let top = &assessment.findings[0];
     assert_eq!(top.title, "the members that answer have no quorum");
@@ -205,175 +200,38 @@ fn healthy_needs_the_lists_ids() {
     assert_eq!(assessment.quorum.healthy_voters, 2);
 }
 
-fn voters(connected: &[bool]) -> Vec<Voter> {
-    connected
+#[test]
+fn connected_voters_needed_for_an_add() {
+    for (versions, expected) in [
+        (["3.4.23", "3.5.29", "3.6.10"], [1, 2, 3, 4, 5]),
+        (["3.5.30", "3.6.11", "3.7.0"], [1, 2, 3, 3, 4]),
+    ] {
+        for version in versions {
+            let needed = [1, 2, 3, 4, 5].map(|n| needed_for_add(version.parse().unwrap(), n));
+            assert_eq!(needed, expected, "{version}");
+        }
+    }
+}
+
+#[test]
+fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
+    let mut observation = shaped(&[Shape::Hangs, Shape::CrashLoop, Shape::CrashLoop]);
+    let slow = "2026-11-22 07:59:43.251403 W | wal: sync duration of 2.1s, expected less than 1s";
+    set_log(at(&mut observation, 1), &[slow; 3]);
+    let found = findings(observation);
+    assert!(
+        found[0]
+            .remedy
+            .text
+            .contains("data of etcd-n2, etcd-n3 is damaged")
+    );
+    let survivor = found
         .iter()
-        .enumerate()
-        .map(|(index, connected)| Voter {
-            id: id(index + 1),
-            started: true,
-            connected: *connected,
-        })
-        .collect()
-}
-
-#[test]
-fn what_the_strict_check_says_to_an_add() {
-    let v3_4 = Version::new(3, 4, 23);
-    let v3_5_29 = Version::new(3, 5, 29);
-    let v3_5_30 = Version::new(3, 5, 30);
-    let v3_6_10 = Version::new(3, 6, 10);
-    let v3_6_11 = Version::new(3, 6, 11);
-    let v3_7 = Version::new(3, 7, 0);
-    let cases: &[(&str, Version, &[bool], bool, bool)] = &[
-        // what, version, connected, learner, accepted
-        ("all up", v3_4, &[true, true, true], false, true),
-        (
-            "one of three down",
-            v3_4,
-            &[true, true, false],
-            false,
-            false,
-        ),
-        (
-            "one of three down, learner",
-            v3_4,
-            &[true, true, false],
-            true,
-            false,
-        ),
-        (
-            "one of three down",
-            v3_5_29,
-            &[true, true, false],
-            true,
-            false,
-        ),
-        // 2 of 3 are no quorum of the 4 there would be.
-        (
-            "one of three down",
-            v3_5_30,
-            &[true, true, false],
-            true,
-            false,
-        ),
-        (
-            "one of five down",
-            v3_5_29,
-            &[true, true, true, true, false],
-            false,
-            false,
-        ),
-        (
-            "one of five down",
-            v3_5_30,
-            &[true, true, true, true, false],
-            false,
-            true,
-        ),
-        (
-            "one of five down",
-            v3_6_10,
-            &[true, true, true, true, false],
-            false,
-            false,
-        ),
-        (
-            "one of five down",
-            v3_6_11,
-            &[true, true, true, true, false],
-            false,
-            true,
-        ),
-        (
-            "one of five down",
-            v3_7,
-            &[true, true, true, true, false],
-            false,
-            true,
-        ),
-        (
-            "two of five down",
-            v3_5_30,
-            &[true, true, true, false, false],
-            false,
-            false,
-        ),
-        (
-            "after a removal: two of two",
-            v3_4,
-            &[true, true],
-            false,
-            true,
-        ),
-        ("one to two", v3_4, &[true], false, true),
-        ("one to two", v3_7, &[true], true, true),
-    ];
-    for (what, version, connected, learner, accepted) in cases {
-        assert_eq!(
-            would_add_be_accepted(*version, &voters(connected), *learner).is_ok(),
-            *accepted,
-            "{what}, {version}, learner {learner}"
-        );
+        .find(|f| f.subject.to_string() == "member etcd-n1");
+    assert!(survivor.unwrap().title.contains("waiting for a quorum"));
+    for wrong in ["Bring back", "force-new-cluster"] {
+        assert!(!format!("{found:?}").contains(wrong), "{found:?}");
     }
-    // An entry that never started counts against the started ones.
-    let mut two = voters(&[true, true]);
-    two[1].started = false;
-    assert_eq!(
-        would_add_be_accepted(v3_4, &two, false),
-        Err(Refusal::NotEnoughStarted {
-            started: 1,
-            needed: 2
-        })
-    );
-}
-
-#[test]
-fn what_the_strict_check_says_to_a_removal() {
-    let cases: &[(&str, &[bool], usize, bool)] = &[
-        ("dead one of three", &[true, true, false], 3, true),
-        ("living one of three, all up", &[true, true, true], 3, true),
-        (
-            "living one of three, one down",
-            &[true, true, false],
-            2,
-            false,
-        ),
-        ("living one of two", &[true, true], 2, true),
-        ("the last one", &[true], 1, false),
-        (
-            "dead one of five, two down",
-            &[true, true, true, false, false],
-            5,
-            true,
-        ),
-    ];
-    for (what, connected, target, accepted) in cases {
-        assert_eq!(
-            would_remove_be_accepted(&voters(connected), id(*target)).is_ok(),
-            *accepted,
-            "{what}"
-        );
-    }
-    assert_eq!(
-        would_remove_be_accepted(&voters(&[true]), id(9)),
-        Err(Refusal::NoSuchMember { id: id(9) })
-    );
-}
-
-#[test]
-fn a_promotion_counts_the_learner_as_started() {
-    assert!(would_promote_be_accepted(&voters(&[true, true])).is_ok());
-    let mut three = voters(&[true, true, true]);
-    three[1].started = false;
-    three[2].started = false;
-    assert_eq!(
-        would_promote_be_accepted(&three),
-        Err(Refusal::NotEnoughStarted {
-            started: 2,
-            needed: 3
-        })
-    );
 }
 
 /// What a member may be found like.
@@ -450,30 +308,6 @@ proptest! {
             prop_assert!((left - 1) * 2 <= voters);
         } else {
             prop_assert!(healthy * 2 <= voters);
-        }
-    }
-
-    #[test]
-    fn a_replacement_is_advised_only_where_removing_keeps_a_quorum(
-        shapes in prop::collection::vec(shape(), 1..8),
-    ) {
-        let assessment = assess(shaped(&shapes));
-        let healths: Vec<_> = assessment
-            .members
-            .iter()
-            .filter_map(|m| m.id.map(|id| (id, m.health.clone())))
-            .collect();
-        for finding in &assessment.findings {
-            for command in &finding.remedy.commands {
-                let Some(rest) = command.strip_prefix("kubectl etcd-replace node ") else {
-                    continue;
-                };
-                let name = rest.split(' ').next().unwrap();
-                let target = assessment.members.iter().find(|m| m.label == name).unwrap();
-                prop_assert!(!target.health.is_healthy());
-                prop_assert!(!target.health.is_unknown());
-                prop_assert!(removal_keeps_quorum(&healths, target.id.unwrap()));
-            }
         }
     }
 

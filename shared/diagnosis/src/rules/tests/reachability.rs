@@ -35,7 +35,7 @@ fn with_endpoints_alone_it_says_how_the_log_is_read() {
         silence(member, ProbeErrorKind::Refused);
         member.process = None;
         let remedy = findings(observation).remove(0).remedy.text;
-        let names_both = remedy.contains("--docker-host") && remedy.contains("logs -");
+        let names_both = remedy.contains("--ssh") && remedy.contains("logs -");
         assert_eq!(names_both, told, "{remedy}");
     }
 }
@@ -50,7 +50,7 @@ fn unreachable_is_not_dead_so_no_replacement_is_advised() {
     assert!(assessment.members[1].health.is_unknown());
     let commands = &assessment.findings[0].remedy.commands;
     assert!(!commands.iter().any(|c| c.contains("etcd-replace")));
-    assert!(assessment.summary.contains("does not mean dead"));
+    assert!(assessment.summary.contains("members is unknown"));
 }
 
 #[test]

@@ -58,13 +58,12 @@ pub fn followed_leader(observation: &Observation) -> Option<MemberId> {
     let voters = observation.listed().filter(|(l, _)| !l.is_learner);
     let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
     let mut count = 0;
-    for (listed, seen) in voters {
+    for (_, seen) in voters {
         count += 1;
         let Some(status) = seen.status.value() else {
             continue;
         };
-        let is_its_own = status.header.member_id == listed.id
-            && Some(status.header.cluster_id) == observation.cluster_id;
+        let is_its_own = super::health::answers_as_listed(observation, seen);
         let before = seen.serializable_read.value();
         let is_stable = before.is_none_or(|read| read.header.raft_term == status.raft_term);
         // One that refuses to be read, for lack of a login say, tells nothing about the time.

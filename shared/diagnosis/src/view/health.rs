@@ -35,7 +35,7 @@ fn identity(
     read: &ReadProbe,
 ) -> MemberHealth {
     let Some(listed) = &member.listed else {
-        return unknown("answers, but no member list names it");
+        return unknown("answers, but is not in the member list");
     };
     let Some(cluster_id) = observation.cluster_id else {
         return unknown("answers, but the id of the cluster is not known");
@@ -52,7 +52,36 @@ fn identity(
             read.header.member_id
         ));
     }
+    if is_split_off(observation, member) {
+        return unhealthy("runs as a separate single-member cluster");
+    }
     MemberHealth::Healthy
+}
+
+pub(super) fn answers_as_listed(observation: &Observation, member: &MemberObservation) -> bool {
+    let (Some(listed), Some(header)) = (&member.listed, member.header()) else {
+        return false;
+    };
+    header.member_id == listed.id
+        && observation
+            .cluster_id
+            .is_none_or(|id| id == header.cluster_id)
+        && !is_split_off(observation, member)
+}
+
+/// Whether it serves a cluster of its own under this cluster's id. A first member that is restarted
+/// with an empty data directory derives its old ids again, so only its member list gives it away.
+pub(crate) fn is_split_off(observation: &Observation, member: &MemberObservation) -> bool {
+    lists_only_itself(member)
+        && member.header().map(|header| header.cluster_id) == observation.cluster_id
+        && observation
+            .listed()
+            .any(|(other, _)| !other.is_learner && Some(other.id) != member.id())
+}
+
+pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
+    let list = member.member_list.value();
+    list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
 }
 
 /// It was asked and did not give the answer.
@@ -68,30 +97,24 @@ fn failed(
         return unhealthy("was added and never started");
     }
     match error.kind {
-        ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => {
-            unknown("cannot be reached from here")
-        }
+        ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => unknown("is unreachable"),
         // A busy machine may just be slow.
-        ProbeErrorKind::HandshakeTimeout => {
-            unknown("accepts connections and ends no TLS handshake")
-        }
+        ProbeErrorKind::HandshakeTimeout => unknown("does not complete the TLS handshake"),
         ProbeErrorKind::Dns => unknown("its name does not resolve here"),
-        ProbeErrorKind::Refused if listens_to_itself(member) => {
-            unknown("takes clients on its own machine only")
-        }
+        ProbeErrorKind::Refused if listens_to_itself(member) => unknown("listens only on loopback"),
         // A firewall refuses, too, and then all of them.
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
-        ProbeErrorKind::Auth => unknown("wants a user and password"),
+        ProbeErrorKind::Auth => unknown("requires a user and password"),
         ProbeErrorKind::NoAnswer if member.serializable_read.value().is_none() => {
-            unhealthy("accepts connections and answers nothing")
+            unhealthy("accepts connections but does not respond")
         }
         ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader => {
-            unhealthy("lives, but cannot confirm a read with a quorum")
+            unhealthy("is running but cannot reach a quorum")
         }
         kind if is_tls_or_protocol(kind) => tls_or_protocol(observation, member, error),
-        ProbeErrorKind::Other => unknown("could not be asked"),
-        _ => unhealthy("lives, but answers reads with an error"),
+        ProbeErrorKind::Other => unknown("could not be checked"),
+        _ => unhealthy("is running but fails reads"),
     }
 }
 
@@ -103,10 +126,10 @@ fn tls_or_protocol(
 ) -> MemberHealth {
     let reason = match error.kind {
         ProbeErrorKind::UnknownCa => "its certificate is from another CA",
-        ProbeErrorKind::CertificateExpired => "its certificate is out of its validity",
+        ProbeErrorKind::CertificateExpired => "its certificate is expired or not yet valid",
         ProbeErrorKind::CertificateName => "its certificate does not name its address",
-        ProbeErrorKind::ClientCertificate => "does not accept our client certificate, or got none",
-        ProbeErrorKind::PlainHttp => "speaks plain HTTP where TLS is expected, or the reverse",
+        ProbeErrorKind::ClientCertificate => "rejects the client certificate, or requires one",
+        ProbeErrorKind::PlainHttp => "uses plain HTTP where TLS is expected, or the reverse",
         ProbeErrorKind::NotEtcd => "something else answers on its client port",
         _ => "its TLS handshake fails",
     };
@@ -133,7 +156,7 @@ fn all_refuse(observation: &Observation) -> bool {
 
 /// Whether all client URLs of the list are loopback's, as k0s writes them (k0s
 /// pkg/component/controller/etcd.go).
-pub(super) fn listens_to_itself(member: &MemberObservation) -> bool {
+pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
         return false;
     };
@@ -154,7 +177,7 @@ fn not_asked(member: &MemberObservation) -> MemberHealth {
     }
     match &member.listed {
         Some(listed) if !listed.is_started() => unhealthy("was added and never started"),
-        _ => unknown("was not asked"),
+        _ => unknown("was not checked"),
     }
 }
 
@@ -164,15 +187,15 @@ fn stopped_process(member: &MemberObservation) -> Option<MemberHealth> {
     let reason = match process.state {
         ProcessState::Running | ProcessState::Unknown => return None,
         ProcessState::Paused => "its process is paused",
-        ProcessState::Restarting => "its process ends and is started again, over and over",
-        ProcessState::Exited => "its process has ended",
+        ProcessState::Restarting => "is in a crash loop",
+        ProcessState::Exited => "is not running",
         ProcessState::Created => "its process was never started",
     };
     Some(unhealthy(reason))
 }
 
 /// Failures of the handshake or of the protocol, where the network itself works.
-pub(super) fn is_tls_or_protocol(kind: ProbeErrorKind) -> bool {
+pub(crate) fn is_tls_or_protocol(kind: ProbeErrorKind) -> bool {
     matches!(
         kind,
         ProbeErrorKind::UnknownCa

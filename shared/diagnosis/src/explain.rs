@@ -1,25 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use base::error::ShownError;
 use etcd_logs::Catalogue;
 
-use crate::rules::{self, Entry};
+use crate::blockers::quorum::RESTORE_STEPS;
+use crate::model::RefusalId;
+use crate::rules::{self, Rule};
 
 /// What an id means and what to do, as text.
 pub fn explain(id: &str) -> Result<String, ShownError> {
-    let signatures = signatures()?;
-    if let Some(entry) = rules::entry(id) {
-        return Ok(rule_text(&entry));
+    // A finding and a refusal can share an id.
+    let rule = rules::catalogue().find(|(_, rule)| rule.id == id);
+    let finding = rule
+        .map(rule_text)
+        .or(etcd_logs::explain(signatures()?, id));
+    let refusal = RefusalId::ALL.iter().find(|known| known.as_str() == id);
+    let parts: Vec<_> = finding
+        .into_iter()
+        .chain(refusal.map(refusal_text))
+        .collect();
+    if !parts.is_empty() {
+        return Ok(parts.join("\n"));
     }
-    if let Some(text) = etcd_logs::explain(signatures, id) {
-        return Ok(text);
-    }
-    let mut error = ShownError::usage(format!("there is no finding with the id {id:?}"));
+    let mut error = ShownError::usage(format!("there is no finding or refusal with the id {id:?}"));
     let near = nearest(id, &all_ids()?);
     if !near.is_empty() {
-        error = error.caused_by(format!("the nearest are {}", near.join(", ")));
+        error = error.caused_by(format!("similar ids: {}", near.join(", ")));
     }
     Err(error.hinted("list all of them with `kubectl etcd-health explain --list`"))
 }
@@ -27,18 +36,18 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
 /// Every id with its title, rules first.
 pub fn explain_list() -> Result<String, ShownError> {
     let mut out = String::from("Findings from what is observed:\n");
-    let entries = rules::catalogue();
-    let width = entries
-        .iter()
-        .map(|entry| entry.id.len())
-        .max()
-        .unwrap_or(0);
-    for entry in entries {
+    for (_, rule) in rules::catalogue() {
         let _ = writeln!(
             out,
-            "  {:width$}  {:<8}  {}",
-            entry.id, entry.severity, entry.title
+            "  {:26}  {:<8}  {}",
+            rule.id,
+            rule.severity.to_string(),
+            rule.title
         );
+    }
+    out.push_str("\nRefusals of kubectl etcd-replace:\n");
+    for id in RefusalId::ALL {
+        let _ = writeln!(out, "  {id:26}  {}", id.title());
     }
     out.push_str("\nSignatures in logs:\n");
     out.push_str(&etcd_logs::explain_list(signatures()?));
@@ -47,14 +56,10 @@ pub fn explain_list() -> Result<String, ShownError> {
 
 /// Every id, for completion.
 pub fn all_ids() -> Result<Vec<String>, ShownError> {
-    let rules = rules::catalogue()
-        .into_iter()
-        .map(|entry| entry.id.to_owned());
-    let logs = signatures()?
-        .signatures()
-        .iter()
-        .map(|signature| signature.id.clone());
-    Ok(rules.chain(logs).collect())
+    let mut ids: BTreeSet<&str> = rules::catalogue().map(|(_, rule)| rule.id).collect();
+    ids.extend(RefusalId::ALL.iter().map(|id| id.as_str()));
+    ids.extend(signatures()?.signatures().iter().map(|s| s.id.as_str()));
+    Ok(ids.into_iter().map(str::to_owned).collect())
 }
 
 fn signatures() -> Result<&'static Catalogue, ShownError> {
@@ -63,7 +68,21 @@ fn signatures() -> Result<&'static Catalogue, ShownError> {
     })
 }
 
-fn rule_text(entry: &Entry) -> String {
+fn refusal_text(id: &RefusalId) -> String {
+    let (title, why, flag) = (id.title(), id.why(), id.override_flag().unwrap_or("None."));
+    let mut text = format!(
+        "{id}: {title}\nrefusal of kubectl etcd-replace\n\nWhy\n  {why}\n\nOverride\n  {flag}\n"
+    );
+    if *id == RefusalId::QuorumLost {
+        text += "\nIf too few members can be started with their data\n";
+        for (number, step) in (1..).zip(RESTORE_STEPS) {
+            let _ = writeln!(text, "  {number}. {step}");
+        }
+    }
+    text
+}
+
+fn rule_text((family, entry): (&str, &Rule)) -> String {
     format!(
         "{id}: {title}\nseverity {severity}, family {family}\n\nWhen it is found\n  {condition}\n  \
          Threshold: {authority}\n\nWhat it means\n  {meaning}\n\nWhat to do\n  {remedy}\n\nRead more\n  \
@@ -71,7 +90,6 @@ fn rule_text(entry: &Entry) -> String {
         id = entry.id,
         title = entry.title,
         severity = entry.severity,
-        family = entry.family,
         condition = entry.condition,
         authority = entry.authority,
         meaning = entry.meaning,

@@ -6,6 +6,8 @@ use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Sign
 
 use crate::model::MemberObservation;
 
+/// The signature of a member that the cluster has removed.
+pub(crate) const MEMBER_REMOVED: &str = "member-removed";
 /// Ranks of the log catalogue (docs/reference/log-signatures.md): up to here a member's own trouble.
 const OWN_TROUBLE: u8 = 49;
 /// Signatures about other members' identity: a healthy member's complaints about a sick one.
@@ -24,7 +26,7 @@ pub struct LogReading {
 
 impl LogReading {
     /// Reads the log of the member's process; `None` where there is none, or none of etcd.
-    pub(super) fn of(member: &MemberObservation) -> Option<Self> {
+    pub(crate) fn of(member: &MemberObservation) -> Option<Self> {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
         let version = member.version().map(|v| {
@@ -40,17 +42,17 @@ impl LogReading {
     }
 
     /// What is wrong by this log, the cause first; echoes apart.
-    pub(super) fn troubles(&self) -> impl Iterator<Item = &LogFinding> {
+    pub(crate) fn troubles(&self) -> impl Iterator<Item = &LogFinding> {
         self.diagnosis.cause.iter().chain(&self.diagnosis.others)
     }
 
     /// Everything the log holds against anybody now.
-    pub(super) fn everything(&self) -> impl Iterator<Item = &LogFinding> {
+    pub(crate) fn everything(&self) -> impl Iterator<Item = &LogFinding> {
         self.troubles().chain(&self.diagnosis.echoes)
     }
 
     /// Whether the process ended in the cause.
-    pub(super) fn ended_in(&self, finding: &LogFinding) -> bool {
+    pub(crate) fn ended_in(&self, finding: &LogFinding) -> bool {
         self.diagnosis.state == MemberState::Crashed
             && self
                 .diagnosis
@@ -60,7 +62,7 @@ impl LogReading {
     }
 
     /// Where a line stands, as evidence names it.
-    pub(super) fn place(&self, finding: &LogFinding) -> String {
+    pub(crate) fn place(&self, finding: &LogFinding) -> String {
         if finding.count > 1 {
             format!("{}, {} times", self.source, finding.count)
         } else {
@@ -70,12 +72,12 @@ impl LogReading {
 }
 
 /// The catalogue's entry of a finding; none for an end that the catalogue does not know.
-pub(super) fn signature(finding: &LogFinding) -> Option<&'static Signature> {
+pub(crate) fn signature(finding: &LogFinding) -> Option<&'static Signature> {
     etcd_logs::catalogue().ok()?.get(&finding.id)
 }
 
 /// Whether it is something a member says about others, or that only follows from them.
-pub(super) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> bool {
+pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> bool {
     let Some(signature) = signature(finding) else {
         return false;
     };
@@ -88,7 +90,7 @@ pub(super) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> boo
 }
 
 /// Whether it says that the member's own files are damaged or gone.
-pub(super) fn damages_data(finding: &LogFinding) -> bool {
+pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
         matches!(s.group, 'A'..='D') && s.severity >= Severity::Error && s.rank <= OWN_TROUBLE
     })

@@ -11,6 +11,7 @@ use crate::model::{
     Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     ProcessState, Via,
 };
+use crate::releases::ETCDCTL_API_VARIABLE;
 
 /// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
 /// it is a fatal error (pkg/flags/flag.go, verifyEnv): another value of the variable is none.
@@ -52,34 +53,73 @@ impl Commands<'_> {
     }
 
     /// A command of ours with the access flags in use.
-    pub(super) fn ours(&self, command: &str) -> String {
+    pub(crate) fn ours(&self, command: &str) -> String {
         let mut words = vec![command.to_owned()];
         words.extend(self.0.access.flags.iter().cloned());
         words.join(" ")
     }
 
     /// `kubectl …` for the cluster in use.
-    pub(super) fn kubectl(&self, words: &str) -> String {
+    pub(crate) fn kubectl(&self, words: &str) -> String {
         let flags = self.given(KUBECTL_FLAGS);
         let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
         let flags: Vec<String> = flags.map(|flag| format!("{} ", flag.trim_end())).collect();
         format!("kubectl {}{words}", flags.concat())
     }
 
-    /// A command that has to run on a node, as root.
-    pub(super) fn on_node(&self, node: Option<&str>, command: &str) -> String {
-        match node.filter(|_| self.0.access.via != Via::Local) {
-            Some(node) => format!("ssh {} sudo {command}", quote(node)),
-            None => format!("sudo {command}"),
+    /// A command of ours that reaches the nodes over ssh. It is valid as printed: the tool fills in
+    /// each address, and ssh chooses the user.
+    pub(crate) fn over_ssh(&self, command: &str) -> String {
+        let via = self.0.access.via;
+        let command = self.ours(command).replace(&format!(" --via {via}"), "");
+        format!("{command} --ssh '{{address}}'")
+    }
+
+    /// A command that runs as root on a node.
+    pub(crate) fn on_node(&self, node: Option<&str>, command: &str) -> String {
+        let Some(node) = node.filter(|_| self.0.access.via != Via::Local) else {
+            return format!("sudo {command}");
+        };
+        let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
+        let known = processes.find(|process| process.node.as_deref() == Some(node));
+        let host = quote(
+            known
+                .and_then(|process| self.ssh_host(process))
+                .unwrap_or(node),
+        );
+        // The remote shell removes one level of quoting.
+        if command.contains(['\'', '$']) {
+            return format!("ssh {host} sudo {}", quote(command));
         }
+        format!("ssh {host} sudo {command}")
+    }
+
+    /// The destination, if the process was found with `--ssh`.
+    fn ssh_host<'p>(&self, process: &'p ProcessObservation) -> Option<&'p str> {
+        (self.0.access.via == Via::Ssh && process.seen_on.starts_with("ssh://"))
+            .then_some(&process.seen_on)
+    }
+
+    /// Whether the process was found in a node's files, not through the Kubernetes API.
+    fn is_on_host(&self, process: &ProcessObservation) -> bool {
+        process.seen_on == HERE || self.ssh_host(process).is_some()
+    }
+
+    /// A command that runs as root on the machine of a process.
+    fn on_host(&self, process: &ProcessObservation, command: &str) -> String {
+        self.on_node(self.ssh_host(process), command)
+    }
+
+    fn systemd(&self, process: &ProcessObservation, command: &str) -> String {
+        self.on_host(process, &format!("{command} {}", quote(&process.name)))
     }
 
     /// How to read a process's log.
-    pub(super) fn log_command(&self, process: &ProcessObservation) -> String {
+    pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
         // What this machine's files told has no engine or API server that would tell it now.
         let file = process.log.value().map(|log| log.source.as_str());
-        if let Some(file) = file.filter(|file| process.seen_on == HERE && file.starts_with('/')) {
-            return format!("sudo tail --lines 100 {}", quote(file));
+        if let Some(file) = file.filter(|file| self.is_on_host(process) && file.starts_with('/')) {
+            return self.on_host(process, &format!("tail --lines 100 {}", quote(file)));
         }
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "logs --tail 100"),
@@ -96,56 +136,53 @@ impl Commands<'_> {
                     "logs --namespace {namespace} {pod}{previous} --tail 100"
                 ))
             }
-            ProcessKind::LocalProcess => {
-                format!(
-                    "sudo journalctl --unit {} --lines 100",
-                    quote(&process.name)
-                )
-            }
+            ProcessKind::LocalProcess => self.on_host(
+                process,
+                &format!("journalctl --unit {} --lines 100", quote(&process.name)),
+            ),
         }
     }
 
     /// How to start a process that does not run; nothing where that is not ours to say, or would make
     /// it worse.
-    pub(super) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
+    pub(crate) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
         if process.config.is_true("force-new-cluster") || process.is_kubelet_managed() {
             return None;
         }
         Some(match process.kind {
-            ProcessKind::LocalProcess => format!("sudo systemctl start {}", quote(&process.name)),
+            ProcessKind::LocalProcess => self.systemd(process, "systemctl start"),
             _ => self.docker(process, "start"),
         })
     }
 
     /// How to wake a frozen process.
-    pub(super) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
+    pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
         match process.kind {
             ProcessKind::DockerContainer => Some(self.docker(process, "unpause")),
             ProcessKind::Pod => None,
-            ProcessKind::LocalProcess => Some(format!(
-                "sudo systemctl kill --signal=CONT {}",
-                quote(&process.name)
-            )),
+            ProcessKind::LocalProcess => {
+                Some(self.systemd(process, "systemctl kill --signal=CONT"))
+            }
         }
     }
 
     /// How to make a container come back with its engine.
-    pub(super) fn restart_always_command(&self, process: &ProcessObservation) -> String {
+    pub(crate) fn restart_always_command(&self, process: &ProcessObservation) -> String {
         self.docker(process, "update --restart=always")
     }
 
     /// How to look at a process's state.
-    pub(super) fn inspect_command(&self, process: &ProcessObservation) -> String {
+    pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "inspect"),
-            ProcessKind::Pod if process.seen_on == HERE => {
-                "sudo crictl ps --all --name etcd".to_owned()
+            ProcessKind::Pod if self.is_on_host(process) => {
+                self.on_host(process, "crictl ps --all --name etcd")
             }
             ProcessKind::Pod => {
                 let (namespace, pod) = pod_name(&process.name);
                 self.kubectl(&format!("describe pod --namespace {namespace} {pod}"))
             }
-            ProcessKind::LocalProcess => format!("sudo systemctl status {}", quote(&process.name)),
+            ProcessKind::LocalProcess => self.systemd(process, "systemctl status"),
         }
     }
 
@@ -160,7 +197,7 @@ impl Commands<'_> {
 
     /// `etcdctl …` to this very member: beside its process where that runs and can be entered, else
     /// from here.
-    pub(super) fn etcdctl_command(&self, member: &MemberObservation, arguments: &str) -> String {
+    pub(crate) fn etcdctl_command(&self, member: &MemberObservation, arguments: &str) -> String {
         self.etcdctl_as(member, "", arguments)
     }
 
@@ -178,11 +215,32 @@ impl Commands<'_> {
                     own_endpoint(member).map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
                 let user = user.map(|user| format!("--env ETCDCTL_USER={user} "));
                 let settings: Vec<String> = settings.chain(endpoint).chain(user).collect();
-                format!(
-                    "{} exec {asks}{options}--env ETCDCTL_API=3 {}{} etcdctl {arguments}",
-                    self.docker_client(process),
-                    settings.concat(),
-                    process.name
+                let api = if takes_api_variable(member) {
+                    "--env ETCDCTL_API=3 "
+                } else {
+                    ""
+                };
+                let (settings, name) = (settings.concat(), quote(&process.name));
+                self.run_docker(
+                    process,
+                    &format!("exec {asks}{options}{api}{settings}{name} etcdctl {arguments}"),
+                )
+            }
+            Some(process) if self.ssh_host(process).is_some() => {
+                let enter = if process.kind == ProcessKind::Pod {
+                    "crictl exec $(sudo crictl ps --quiet --name ^etcd$) "
+                } else {
+                    ""
+                };
+                let endpoint =
+                    own_endpoint(member).map(|url| format!("--endpoints={} ", quote(url)));
+                let given: String = endpoint
+                    .into_iter()
+                    .chain(user.map(|user| format!("--user={user} ")))
+                    .collect();
+                self.on_host(
+                    process,
+                    &format!("{enter}etcdctl {given}{}{arguments}", flags(process)),
                 )
             }
             Some(process) => {
@@ -230,8 +288,13 @@ impl Commands<'_> {
             format!("{name}={value} ")
         });
         let settings: Vec<String> = settings.collect();
+        let api = if takes_api_variable(member) {
+            "ETCDCTL_API=3 "
+        } else {
+            ""
+        };
         format!(
-            "ETCDCTL_API=3 ETCDCTL_ENDPOINTS={endpoint} {}etcdctl {arguments}",
+            "{api}ETCDCTL_ENDPOINTS={endpoint} {}etcdctl {arguments}",
             settings.concat()
         )
     }
@@ -276,6 +339,12 @@ impl Commands<'_> {
         there: &str,
         to: &str,
     ) -> [String; 2] {
+        if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
+            let file = format!("{}:{there}", process.name);
+            let read = self.run_docker(process, &format!("cp {file} -"));
+            let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
+            return [format!("(umask 077; {read} | tar -xOf - > {to})"), empty];
+        }
         if process.kind == ProcessKind::DockerContainer {
             let (docker, name) = (self.docker_client(process), &process.name);
             return [
@@ -285,6 +354,7 @@ impl Commands<'_> {
             ];
         }
         let node = member.node.as_ref().map(|node| node.name.as_str());
+        let node = self.ssh_host(process).or(node);
         [
             // It holds every Secret.
             format!(
@@ -300,20 +370,13 @@ impl Commands<'_> {
         self.etcdctl_as(member, "--user 0 ", &format!("snapshot save {path}"))
     }
 
-    /// A snapshot of this very member, in a file that outlives its container.
-    pub(super) fn snapshot_commands(&self, member: &MemberObservation) -> Vec<String> {
+    /// A snapshot of this member in the current directory.
+    pub(crate) fn backup(&self, member: &MemberObservation) -> Vec<String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
         let name = member.label.replace(|c: char| !is_plain(c), "_");
-        let file = format!("{name}.snapshot");
-        let Some(process) = self.entered(member) else {
-            return vec![self.save(member, &file)];
-        };
-        let there = format!("{}/{file}", room_in(process));
-        let mut commands = vec![self.save(member, &there)];
-        if process.kind == ProcessKind::DockerContainer {
-            let docker = self.docker_client(process);
-            commands.push(format!("{docker} cp {}:{there} .", process.name));
-        }
+        let mut commands = self.snapshot(member.id(), format!("{name}.snapshot").as_ref());
+        // The check can wait until the snapshot is needed.
+        commands.pop();
         commands
     }
 
@@ -350,7 +413,14 @@ impl Commands<'_> {
 
     /// `docker [-H ENGINE] VERB NAME`.
     fn docker(&self, process: &ProcessObservation, verb: &str) -> String {
-        format!("{} {verb} {}", self.docker_client(process), process.name)
+        self.run_docker(process, &format!("{verb} {}", quote(&process.name)))
+    }
+
+    fn run_docker(&self, process: &ProcessObservation, arguments: &str) -> String {
+        match self.ssh_host(process) {
+            Some(_) => self.on_host(process, &format!("docker {arguments}")),
+            None => format!("{} {arguments}", self.docker_client(process)),
+        }
     }
 
     /// A context brings the certificates that an engine's address alone has not.
@@ -428,4 +498,10 @@ fn own_endpoint(member: &MemberObservation) -> Option<&str> {
 /// `namespace/name`, with the usual namespace where none is given.
 fn pod_name(name: &str) -> (&str, &str) {
     name.split_once('/').unwrap_or(("kube-system", name))
+}
+
+fn takes_api_variable(member: &MemberObservation) -> bool {
+    member
+        .version()
+        .is_none_or(|v| ETCDCTL_API_VARIABLE.contains(v))
 }

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Blockers that concern the other members: their list, their data and their versions.
+
+use std::collections::BTreeMap;
+
+use base::shell::quote;
+
+use super::{Candidate, Check};
+use crate::model::{AlarmKind, ListedMember, MemberId, ProcessKind, Refusal, RefusalId};
+use crate::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
+use crate::view::{MemberView, cluster_id, group_by, labels, list_text};
+
+pub(super) const CHECKS: &[Check] = &[
+    unstarted,
+    learner,
+    duplicate_names,
+    duplicate_urls,
+    lists_differ,
+    force_new_cluster,
+    hashes_differ,
+    hashes_unknown,
+    no_space,
+    corrupt,
+    removal_panic,
+    version_skew,
+];
+
+fn unstarted(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let mut others = candidate.others().filter_map(MemberView::listed);
+    let other = others.find(|entry| !entry.is_started())?;
+    let sentence = format!(
+        "member {} at {} was added but never started",
+        other.id,
+        other.label()
+    );
+    let remedy = "Start that member first, or remove it.";
+    Some(
+        Refusal::new(RefusalId::UnstartedMember, sentence, remedy)
+            .with(candidate.removal(other.id)),
+    )
+}
+
+fn learner(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let is_learner = |entry: &ListedMember| entry.is_learner && entry.is_started();
+    let other = candidate
+        .others()
+        .find(|m| m.listed().is_some_and(is_learner))?;
+    let (remedy, command) = if other.health.is_healthy() {
+        let promote = format!("member promote {}", other.id());
+        (
+            "Promote it first, or remove it.",
+            Some(
+                candidate
+                    .view
+                    .commands()
+                    .etcdctl(candidate.leader(), &promote),
+            ),
+        )
+    } else {
+        (
+            "Repair and promote it first, or remove it.",
+            candidate.removal(other.id()),
+        )
+    };
+    let sentence = format!("member {} is a learner", other.label());
+    Some(Refusal::new(RefusalId::AnotherLearner, sentence, remedy).with(command))
+}
+
+/// The first value that two members share, and their ids.
+fn duplicate<'a>(
+    mut values: impl Iterator<Item = (&'a String, MemberId)>,
+) -> Option<(&'a String, MemberId, MemberId)> {
+    let mut seen = BTreeMap::new();
+    values.find_map(|(value, id)| Some((value, seen.insert(value, id)?, id)))
+}
+
+fn duplicate_names(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let others = candidate.others().filter_map(MemberView::listed);
+    let own = candidate
+        .entry()
+        .map(|entry| (&candidate.target.name, entry.id));
+    let names = others.map(|entry| (&entry.name, entry.id)).chain(own);
+    let (name, first, second) = duplicate(names.filter(|(name, _)| !name.is_empty()))?;
+    let sentence = format!("members {first} and {second} are both named \"{name}\"");
+    let remedy = "Restart one of them with a different `--name`.";
+    Some(Refusal::new(RefusalId::DuplicateNames, sentence, remedy))
+}
+
+fn duplicate_urls(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let listed = candidate.view.listed();
+    let urls = listed.flat_map(|(entry, _)| entry.peer_urls.iter().map(|url| (url, entry.id)));
+    let (url, first, second) = duplicate(urls)?;
+    let sentence = format!("members {first} and {second} both have the peer URL {url}");
+    let update = candidate.etcdctl(&format!("member update {second} --peer-urls=URL"));
+    Some(
+        Refusal::new(
+            RefusalId::DuplicatePeerUrls,
+            sentence,
+            "Correct one of them.",
+        )
+        .with([update]),
+    )
+}
+
+fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let lists = group_by(candidate.survivors(), |m| {
+        Some(list_text(m.member_list.value()?))
+    });
+    let (id, run) = (RefusalId::ListsDiffer, candidate.view.commands());
+    let remedy = "Try again in a moment. If the difference remains, compare the lists.";
+    let commands = candidate
+        .survivors()
+        .map(|m| run.etcdctl_command(m.seen, "member list"));
+    (lists.len() > 1).then(|| Refusal::new(id, id.title(), remedy).with(commands))
+}
+
+fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let member = candidate.all_others().find(|m| m.has_force_new_cluster())?;
+    let process = member.seen.process.as_ref()?;
+    let (host, name) = (quote(&process.seen_on), quote(&process.name));
+    let is_container =
+        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed();
+    let command =
+        format!("docker-inspect-run --host {host} --recreate {name} --unset-arg force-new-cluster");
+    let sentence = format!("member {} runs with `--force-new-cluster`", member.label());
+    let remedy = "Remove the flag from its configuration first, then restart it. If the cluster \
+                  cannot tolerate another failure, it is unavailable during that restart.";
+    Some(
+        Refusal::new(RefusalId::SurvivorForceNewCluster, sentence, remedy)
+            .with(is_container.then_some(command)),
+    )
+}
+
+fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let all = candidate.view.compare_hashes(|_| true);
+    let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
+    if !all.differs() || (only_the_target && !candidate.survivor_hashes().differs()) {
+        return None;
+    }
+    let sentence = format!("the members hold different data: {}", all.describe());
+    let names = labels(all.minority.iter().copied());
+    let remedy = match all.minority.len() {
+        0 => "Save a snapshot of each member and compare them to decide which data to keep."
+            .to_owned(),
+        1 => format!("Save a snapshot of each member, then replace {names} first."),
+        _ => format!(
+            "Save a snapshot of each member. Stop {names} so that their data cannot be copied, \
+             then replace them."
+        ),
+    };
+    let run = candidate.view.commands();
+    let backups = candidate.survivors().flat_map(|m| run.backup(m.seen));
+    Some(Refusal::new(RefusalId::HashUnequal, sentence, remedy).with(backups))
+}
+
+fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let missing = candidate.survivor_hashes().missing;
+    let (member, why) = missing
+        .first()
+        .filter(|_| candidate.survivors().count() > 1)?;
+    let sentence = format!(
+        "the data of {} could not be compared: {why}",
+        member.label()
+    );
+    let remedy = "Try again in a moment. For a large database, raise `--command-timeout`.";
+    Some(Refusal::new(RefusalId::HashUnknown, sentence, remedy).with(candidate.health_command()))
+}
+
+/// Alarms of removed members do not block: the last step disarms them.
+fn alarm(
+    candidate: &Candidate<'_>,
+    kind: AlarmKind,
+    id: RefusalId,
+    remedy: &str,
+) -> Option<Refusal> {
+    let alarms = candidate.view.alarms();
+    let raised = |m: &&MemberView<'_>| {
+        alarms
+            .iter()
+            .any(|a| a.kind == kind && a.member_id == m.id())
+    };
+    let name = candidate.others().find(raised)?.label();
+    let sentence = format!("member {name} has a {kind} alarm");
+    Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()))
+}
+
+fn no_space(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let remedy = "Compact, defragment and disarm the alarm first. The health report has the \
+                  commands.";
+    alarm(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)
+}
+
+fn corrupt(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let remedy = "Replace that member first, or stop it and name it in `--also-remove`.";
+    alarm(
+        candidate,
+        AlarmKind::Corrupt,
+        RefusalId::CorruptSurvivor,
+        remedy,
+    )
+}
+
+fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
+    // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
+    let original = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
+    let removes = candidate.removes.is_some() || candidate.also_removed().next().is_some();
+    let may_remove_learner = removes && Some(original) != candidate.view.observation.cluster_id;
+    let defect = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
+        Some(fixed) => Some((RefusalId::Etcd350, version, fixed)),
+        None if may_remove_learner => Some((
+            RefusalId::UnsafeRemoval,
+            version,
+            PANICS_AFTER_LEARNER_REMOVAL.fixed_in(version)?,
+        )),
+        None => None,
+    };
+    let (id, version, fixed) = candidate.versions().filter_map(defect).min()?;
+    let sentence = format!(
+        "the cluster runs etcd {version}, which can panic at its next restart after a member is \
+         removed"
+    );
+    let remedy = format!("First upgrade the healthy members to {fixed} or later, one at a time.");
+    Some(Refusal::new(id, sentence, remedy))
+}
+
+fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
+    candidate.survivors().next()?;
+    let Some((low, high)) = candidate.versions().min().zip(candidate.versions().max()) else {
+        let (id, remedy) = (
+            RefusalId::VersionUnknown,
+            "Check that your etcd user may call Maintenance.Status.",
+        );
+        return Some(Refusal::new(id, id.title(), remedy));
+    };
+    let sentence = format!("the healthy members run etcd {low} and {high}");
+    let remedy = "Finish the upgrade first, one minor version at a time.";
+    high.skips_a_minor_from(low)
+        .then(|| Refusal::new(RefusalId::VersionSkew, sentence, remedy))
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What blocks the replacement of a member, as far as the observation shows. Health advises a
+//! replacement only if this list is empty. Replace adds only what it finds on the node.
+
+mod cluster;
+pub(crate) mod quorum;
+mod target;
+
+use crate::model::{ListedMember, MemberHealth, MemberId, ProcessState, Refusal, Version};
+use crate::releases::UNSAFE_LEARNERS;
+use crate::view::{ClusterView, HashComparison, MemberView, Target};
+
+/// A member that is considered for replacement. [`Candidate::new`] describes a new run without flags.
+#[derive(Clone, Debug)]
+pub struct Candidate<'a> {
+    pub view: ClusterView<'a>,
+    pub target: Target,
+    pub process: ProcessState,
+    /// The entry to remove. `None` if it is gone, unstarted, or already the new one.
+    pub removes: Option<MemberId>,
+    /// Whether the target's entry was added by this replacement.
+    pub is_new_member: bool,
+    /// Whether the node holds data of this cluster under an id that nobody is known to have removed.
+    pub has_unlisted_data: bool,
+    /// `--also-remove`: names or ids.
+    pub also_remove: Vec<String>,
+    /// `--no-learner`.
+    pub no_learner: bool,
+    /// `--even-if-unsafe-learner`.
+    pub unsafe_learner: bool,
+}
+
+type Check = fn(&Candidate<'_>) -> Option<Refusal>;
+
+impl<'a> Candidate<'a> {
+    pub fn new(view: ClusterView<'a>, target: Target) -> Self {
+        let member = view.member_of(&target);
+        let entry = member.and_then(MemberView::listed);
+        Self {
+            process: member.map_or(ProcessState::Unknown, MemberView::process_state),
+            removes: entry
+                .filter(|entry| entry.is_started())
+                .map(|entry| entry.id),
+            is_new_member: false,
+            has_unlisted_data: entry.is_none(),
+            also_remove: Vec::new(),
+            no_learner: false,
+            unsafe_learner: false,
+            view,
+            target,
+        }
+    }
+
+    /// Every blocker, the most fundamental first.
+    pub fn blockers(&self) -> Vec<Refusal> {
+        let checks = [quorum::CHECKS, target::CHECKS, cluster::CHECKS].concat();
+        checks.iter().filter_map(|check| check(self)).collect()
+    }
+
+    pub(crate) fn has_target_blocker(&self) -> bool {
+        target::CHECKS.iter().any(|check| check(self).is_some())
+    }
+
+    pub fn member(&self) -> Option<&MemberView<'a>> {
+        self.view.member_of(&self.target)
+    }
+
+    pub fn entry(&self) -> Option<&'a ListedMember> {
+        self.member()?.listed()
+    }
+
+    fn adds(&self) -> bool {
+        self.removes.is_some() || self.entry().is_none()
+    }
+
+    fn all_others(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        let id = self.entry().map(|entry| entry.id);
+        let members = self.view.listed().map(|(_, member)| member);
+        members.filter(move |member| Some(member.id()) != id)
+    }
+
+    fn is_named(&self, member: &MemberView<'_>) -> bool {
+        let names = [member.name_to_replace(), member.id().to_string()];
+        self.adds() && names.iter().any(|name| self.also_remove.contains(name))
+    }
+
+    /// Whether `--also-remove` may remove it: it is known to be down and has no newer data.
+    fn is_removable(&self, member: &MemberView<'_>) -> bool {
+        matches!(member.health, MemberHealth::Unhealthy { .. })
+            && !member.is_own
+            && member.process_state() != ProcessState::Paused
+            && member.revision() <= self.view.revision()
+    }
+
+    /// The members that are removed together with the target.
+    pub fn also_removed(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.all_others()
+            .filter(|m| self.is_named(m) && self.is_removable(m))
+    }
+
+    /// The members that stay in the list.
+    pub fn others(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.all_others()
+            .filter(|m| !(self.is_named(m) && self.is_removable(m)))
+    }
+
+    pub fn other_voters(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.others().filter(|m| m.is_voter())
+    }
+
+    /// The healthy voters that stay.
+    pub fn survivors(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.other_voters().filter(|m| m.health.is_healthy())
+    }
+
+    pub fn survivor_hashes(&self) -> HashComparison<'_> {
+        self.view
+            .compare_hashes(|m| self.survivors().any(|s| s.id() == m.id()))
+    }
+
+    /// The survivor that has applied the most entries.
+    pub fn most_advanced(&self) -> Option<&MemberView<'a>> {
+        self.survivors().max_by_key(|member| {
+            let status = member.seen.status.value();
+            status.map(|status| (status.raft_applied_index, status.raft_index))
+        })
+    }
+
+    /// The leader that the survivors follow.
+    pub fn leader(&self) -> Option<MemberId> {
+        self.survivors().find_map(MemberView::leader)
+    }
+
+    /// The survivors' versions.
+    pub fn versions(&self) -> impl Iterator<Item = Version> {
+        self.survivors().filter_map(|m| m.seen.version())
+    }
+
+    /// Whether the new member joins as a learner.
+    pub fn adds_learner(&self) -> bool {
+        let is_safe = self.versions().next().is_some()
+            && !self.versions().any(|v| UNSAFE_LEARNERS.contains(v));
+        (is_safe && !self.no_learner) || (self.unsafe_learner && self.other_voters().count() == 1)
+    }
+
+    /// A complete etcdctl command for a survivor.
+    pub fn etcdctl(&self, arguments: &str) -> String {
+        let to = self.most_advanced().map(MemberView::id);
+        self.view.commands().etcdctl(to, arguments)
+    }
+
+    /// The command that removes a member. Never offered for a list that no quorum confirmed.
+    pub fn removal(&self, id: MemberId) -> Option<String> {
+        let is_safe = self.view.observation.has_current_list() && self.survivors().next().is_some();
+        is_safe.then(|| self.etcdctl(&format!("member remove {id}")))
+    }
+
+    fn health_command(&self) -> [String; 1] {
+        [self.view.commands().health_command()]
+    }
+}

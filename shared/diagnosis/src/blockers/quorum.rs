@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Blockers that concern the quorum, and what to do when it is lost.
+
+use base::shell::quote;
+
+use super::{Candidate, Check};
+use crate::model::{ProcessState, Refusal, RefusalId, Remedy, Version};
+use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
+use crate::view::{ClusterView, MemberView, labels, quorum_size};
+
+pub(super) const CHECKS: &[Check] = &[
+    lost,
+    list_not_current,
+    single_member,
+    would_be_lost,
+    voter_beside_one,
+    change_rejected,
+];
+
+/// `--force-new-cluster` is left out on purpose: it drops acknowledged writes, and older releases end up
+/// with members that hold different data (etcd#20055).
+pub(crate) const RESTORE_STEPS: &[&str] = &[
+    "Save a snapshot from every member that still answers. A restarted member serves nothing \
+     without a quorum.",
+    "Stop all members, prevent them from restarting, and copy every data directory.",
+    "Run `kubectl etcd-health db DIRECTORY` on each copy. Among the intact ones, choose the \
+     highest term, then the highest index, of the last log entry.",
+    "Restore that member's snapshot as a single-member cluster with `etcdutl snapshot restore`, a \
+     new --initial-cluster-token, --bump-revision=1000000000 and --mark-compacted. Writes that \
+     this member never applied are lost. Restoring the db file of a crashed member also loses its \
+     last writes.",
+    "Add the other members one at a time, each with an empty data directory. Never start a member \
+     with its old data again.",
+];
+
+impl ClusterView<'_> {
+    /// Whether enough voters may still have their data to form a quorum.
+    fn can_regain_quorum(&self) -> bool {
+        self.voters().filter(|m| !m.has_lost_its_data()).count() >= self.quorum.quorum
+    }
+
+    /// The least invasive way back to a quorum.
+    pub(crate) fn quorum_remedy(&self) -> Remedy {
+        let run = self.commands();
+        let (damaged, intact): (Vec<_>, Vec<_>) =
+            self.voters().partition(|m| m.has_lost_its_data());
+        if !self.can_regain_quorum() {
+            let text = format!(
+                "The cluster must be restored from a snapshot, because the data of {} is damaged \
+                 or gone. Do not restart a running member, and keep every data directory. A \
+                 restore can lose recent writes: read the steps first.",
+                labels(damaged)
+            );
+            let running = intact.iter().filter(|m| m.is_own);
+            let mut commands: Vec<_> = running.flat_map(|m| run.backup(m.seen)).collect();
+            commands.push("kubectl etcd-health explain quorum-lost".to_owned());
+            return Remedy { text, commands };
+        }
+        let down = intact
+            .into_iter()
+            .filter(|m| !m.is_own && !self.waits_for_quorum(m));
+        let mut text = match labels(down.clone()).as_str() {
+            "" => "Check that the running members can reach each other on their peer ports \
+                   (2380)."
+                .to_owned(),
+            names => format!(
+                "Bring back {names} with the existing data. The quorum returns when {} members \
+                 are running.",
+                self.quorum.quorum
+            ),
+        };
+        if self.quorum.unknown_voters >= self.quorum.quorum {
+            text.insert_str(
+                0,
+                "First check from another machine whether the unreachable members have a quorum. ",
+            );
+        }
+        for member in down.clone().filter(|m| m.has_force_new_cluster()) {
+            text += &format!(
+                " Do not start {} until force-new-cluster is removed from its configuration.",
+                member.label()
+            );
+        }
+        text += " Do not remove, replace or wipe any member.";
+        let starts = down.filter_map(|member| match member.process_state() {
+            ProcessState::Paused => run.unpause_command(member.seen.process.as_ref()?),
+            ProcessState::Exited => run.start_command(member.seen.process.as_ref()?),
+            _ => None,
+        });
+        let commands = starts.chain([run.health_command()]).collect();
+        Remedy { text, commands }
+    }
+}
+
+fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (view, id) = (&candidate.view, RefusalId::QuorumLost);
+    if view.quorum_holds() {
+        return None;
+    }
+    if view.is_slow() {
+        let sentence = "the cluster has a leader but is too slow to confirm a read";
+        let remedy = "Check the disk, CPU and load of the members, starting with the leader. Do \
+                      not restart them.";
+        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+    }
+    if !view.quorum_is_lost() {
+        let sentence = "too few members are reachable to confirm a quorum";
+        let remedy = "Check that this machine can reach the members.";
+        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+    }
+    let Remedy { mut text, commands } = view.quorum_remedy();
+    if candidate.is_new_member
+        && candidate
+            .entry()
+            .is_some_and(|e| !e.is_started() && !e.is_learner)
+    {
+        text += " Starting the new member may also restore the quorum: on its node, move the old \
+                 container or manifest aside and run `rescue-after.sh` from the journal.";
+    }
+    let mut refusal = Refusal::new(id, id.title(), text).with(commands);
+    if !view.can_regain_quorum() {
+        refusal.steps = RESTORE_STEPS.iter().map(ToString::to_string).collect();
+    }
+    Some(refusal)
+}
+
+fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let id = RefusalId::ListNotCurrent;
+    let remedy = "Try again when a majority of the members is healthy and reachable.";
+    (!candidate.view.observation.has_current_list()).then(|| Refusal::new(id, id.title(), remedy))
+}
+
+fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let id = RefusalId::SingleMember;
+    let remedy = "Repair the member in place, or restore it from a snapshot with `etcdutl \
+                  snapshot restore`.";
+    let is_alone = candidate.view.quorum.voters == 1 && candidate.other_voters().count() == 0;
+    is_alone.then(|| Refusal::new(id, id.title(), remedy))
+}
+
+/// The target is stopped while it is still listed, so the survivors must be a quorum of all voters.
+/// That is stricter than etcd's own check of a removal, which therefore needs no model here.
+fn would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let others = candidate.other_voters().count();
+    let needed = if candidate.adds() {
+        candidate.view.quorum.quorum
+    } else {
+        quorum_size(others)
+    };
+    let healthy = candidate.survivors().count();
+    if healthy >= needed || others == 0 || !candidate.view.quorum_holds() {
+        return None;
+    }
+    let remedy = match labels(candidate.unhealthy_voters()).as_str() {
+        "" => "Add another member first and wait until it is healthy.".to_owned(),
+        names => format!("Bring back {names} first."),
+    };
+    let name = &candidate.target.name;
+    let sentence = format!(
+        "a quorum needs {needed} healthy members, but the cluster has {healthy} without {name}"
+    );
+    Some(
+        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
+            .with(candidate.health_command()),
+    )
+}
+
+fn voter_beside_one(candidate: &Candidate<'_>) -> Option<Refusal> {
+    if !candidate.adds() || candidate.other_voters().count() != 1 {
+        return None;
+    }
+    let version = candidate.versions().min()?;
+    let remedy = match UNSAFE_LEARNERS.fixed_in(version) {
+        Some(fixed) => {
+            format!("Upgrade it from etcd {version} to {fixed} or later, where learners are safe.")
+        }
+        None if candidate.no_learner => "Run the command without `--no-learner`.".to_owned(),
+        None => return None,
+    };
+    let sentence = "one voting member is left, and adding a second would stop the cluster until \
+                    it has started";
+    Some(Refusal::new(RefusalId::VoterBesideOne, sentence, remedy))
+}
+
+/// How many voters must be connected for etcd's strict-reconfig-check to accept another member
+/// (mayAddMember in server/etcdserver/server.go).
+pub(crate) fn needed_for_add(version: Version, voters: usize) -> usize {
+    if ADD_NEEDS_ALL_VOTERS.contains(version) || voters == 1 {
+        voters
+    } else {
+        quorum_size(voters + 1)
+    }
+}
+
+fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let id = RefusalId::ChangeWouldBeRefused;
+    if let Some(member) = candidate.others().find(|m| candidate.is_named(m)) {
+        let sentence = format!(
+            "`--also-remove` names {}, which may be running or hold newer data",
+            member.label()
+        );
+        let remedy = "Use `--also-remove` only for members that are known to be down.";
+        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+    }
+    let voters = candidate.other_voters().count();
+    let (needed, version) = candidate
+        .versions()
+        .map(|v| (needed_for_add(v, voters), v))
+        .max()?;
+    let healthy = candidate.survivors().count();
+    if !candidate.adds() || healthy >= needed {
+        return None;
+    }
+    let names = labels(candidate.unhealthy_voters());
+    let sentence = format!(
+        "etcd {version} adds a member only while {needed} voting members are connected; not \
+         healthy: {names}"
+    );
+    let mut remedy = format!("Bring back {names} first.");
+    if healthy >= candidate.view.quorum.quorum {
+        for member in candidate
+            .unhealthy_voters()
+            .filter(|m| candidate.is_removable(m))
+        {
+            let name = quote(&member.name_to_replace());
+            remedy += &format!(
+                " If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
+            );
+        }
+    }
+    // `--also-remove` cannot know that an unreachable machine is gone, but its operator may.
+    for member in candidate
+        .unhealthy_voters()
+        .filter(|m| m.health.is_unknown())
+    {
+        remedy += &format!(
+            " If the machine of {} is permanently gone, remove member {} with etcdctl.",
+            member.label(),
+            member.id()
+        );
+    }
+    Some(Refusal::new(id, sentence, remedy))
+}
+
+impl<'a> Candidate<'a> {
+    pub(crate) fn unhealthy_voters(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.other_voters().filter(|m| !m.health.is_healthy())
+    }
+}

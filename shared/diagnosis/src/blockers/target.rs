@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Blockers that concern the member to replace.
+
+use base::shell::quote;
+
+use super::{Candidate, Check};
+use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId};
+use crate::view::{MemberView, Responder};
+
+pub(super) const CHECKS: &[Check] = &[healthy, paused, other_identity, more_data, certificate];
+
+fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (member, view) = (candidate.member()?, &candidate.view);
+    if !member.listed()?.is_started() || candidate.is_new_member || view.has_wrong_data(member.id())
+    {
+        return None;
+    }
+    let read = member.seen.linearizable_read.error();
+    let state = match view.responder(&candidate.target) {
+        _ if member.health.is_healthy() => "is healthy",
+        _ if candidate.process != ProcessState::Running => return None,
+        Responder::ThisCluster => {
+            "is running as part of this cluster, and its data is not known to be damaged"
+        }
+        Responder::Nobody if candidate.leader() == Some(member.id()) => {
+            "is unreachable from here, but it is the cluster's leader"
+        }
+        // A firewall between here and the member looks like this.
+        Responder::Nobody if read?.kind == ProbeErrorKind::DialTimeout => {
+            "is unreachable from here, but it is running and may be healthy"
+        }
+        _ => return None,
+    };
+    let sentence = format!("member {} {state}", member.label());
+    let remedy = "Find out what is wrong before you replace it.";
+    Some(Refusal::new(RefusalId::TargetHealthy, sentence, remedy).with(candidate.health_command()))
+}
+
+fn paused(candidate: &Candidate<'_>) -> Option<Refusal> {
+    if candidate.process != ProcessState::Paused {
+        return None;
+    }
+    let process = candidate.member().and_then(|m| m.seen.process.as_ref());
+    let unpause = process.and_then(|p| candidate.view.commands().unpause_command(p));
+    let sentence = format!("member {} is paused", candidate.target.name);
+    let remedy = "Unpause it and check whether it becomes healthy.";
+    Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with(unpause))
+}
+
+fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (entry, target, id) = (
+        candidate.entry()?,
+        &candidate.target,
+        RefusalId::NotTheMember,
+    );
+    let (name, urls) = (&entry.name, target.peer_urls.join(","));
+    if entry.is_started() && *name != target.name {
+        let sentence = format!(
+            "the process at {urls} is named \"{}\", but the member there is \"{name}\"",
+            target.name
+        );
+        return Some(Refusal::new(
+            id,
+            sentence,
+            "Check that you named the right node, and check its `--name`.",
+        ));
+    }
+    if target.is_at(&entry.peer_urls) {
+        return None;
+    }
+    let sentence = format!(
+        "the process advertises {urls}, but member {name} is listed at {}",
+        entry.peer_urls.join(",")
+    );
+    let remedy = "Check that it is this member's process, and correct its \
+                  `--initial-advertise-peer-urls`. If the member has moved permanently, update \
+                  the member list instead.";
+    let update = format!("member update {} --peer-urls={}", entry.id, quote(&urls));
+    Some(Refusal::new(id, sentence, remedy).with([candidate.etcdctl(&update)]))
+}
+
+fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
+    let here = view.revision()?;
+    let is_apart = view.responder(&candidate.target) != Responder::Nobody;
+    let there = member
+        .filter(|m| is_apart && !m.is_own)
+        .and_then(MemberView::revision);
+    let may_have_started_over =
+        view.lone_founder().is_some() || view.observation.access.seen_before().is_some();
+    let sentence = if let Some(there) = there.filter(|there| *there > here) {
+        format!(
+            "{name} runs outside this cluster at revision {there}, and the cluster is only at \
+             revision {here}"
+        )
+    } else if candidate.has_unlisted_data
+        && may_have_started_over
+        && !member.is_some_and(MemberView::was_removed)
+    {
+        format!(
+            "the running cluster (revision {here}) may have started over with empty data, and \
+             {name} may hold the original data"
+        )
+    } else {
+        return None;
+    };
+    let remedy = "Find out which side has your data before you discard either. `kubectl \
+                  etcd-health db DIRECTORY` shows the revision and keys of a stopped member.";
+    Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
+}
+
+fn certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let seen = candidate.member()?.seen;
+    let why = [&seen.peer_tls, &seen.client_tls]
+        .into_iter()
+        .find_map(|tls| tls.value()?.verified.as_ref().err())?;
+    let sentence = format!("the certificate of {} is not valid: {why}", seen.label);
+    let remedy = "Renew it with the tools of your distribution first.";
+    Some(Refusal::new(
+        RefusalId::CertificateAddress,
+        sentence,
+        remedy,
+    ))
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether members hold the same data, by HashKV.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::{ClusterView, MemberView, labels};
+use crate::model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
+
+type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);
+
+/// Hashes are comparable only at the same revision and compact revision (etcd's corrupt.go).
+pub struct HashComparison<'v> {
+    /// The compared members by hash, largest group first.
+    pub groups: Vec<Group<'v>>,
+    /// The members that could not be compared, each with the reason.
+    pub missing: Vec<(&'v MemberView<'v>, String)>,
+    /// The members that differ from a quorum. Empty if no quorum agrees.
+    pub minority: Vec<&'v MemberView<'v>>,
+}
+
+impl HashComparison<'_> {
+    pub fn differs(&self) -> bool {
+        self.groups.len() > 1
+    }
+
+    /// Such as "HashKV 7 on a, b; HashKV 8 on c".
+    pub fn describe(&self) -> String {
+        let group = |(hash, members): &Group<'_>| {
+            format!(
+                "HashKV {} on {}",
+                hash.hash,
+                labels(members.iter().copied())
+            )
+        };
+        self.groups.iter().map(group).collect::<Vec<_>>().join("; ")
+    }
+}
+
+impl ClusterView<'_> {
+    /// Compares the selected voters that answer. Learners do not serve HashKV.
+    pub fn compare_hashes(&self, select: impl Fn(&MemberView<'_>) -> bool) -> HashComparison<'_> {
+        let members: Vec<_> = self.voters().filter(|m| m.is_own && select(m)).collect();
+        let mut compactions: BTreeMap<i64, BTreeMap<u32, Group<'_>>> = BTreeMap::new();
+        for member in &members {
+            if let Some(hash) = member.seen.hash_kv.value()
+                && Some(hash.revision) == self.observation.hash_revision
+                && hash.header.member_id == member.id()
+            {
+                let groups = compactions.entry(hash.compact_revision).or_default();
+                let (_, group) = groups.entry(hash.hash).or_insert((*hash, Vec::new()));
+                group.push(member);
+            }
+        }
+        // A difference at any compact revision counts. Without one, compare as many as possible.
+        let chosen = compactions.into_values().max_by_key(|groups| {
+            let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
+            (groups.len() > 1, compared)
+        });
+        let mut groups: Vec<_> = chosen.unwrap_or_default().into_values().collect();
+        groups.sort_by_key(|(_, group)| Reverse(group.len()));
+        let compared: Vec<_> = groups.iter().flat_map(|(_, group)| group.clone()).collect();
+        let missing = members
+            .into_iter()
+            .filter(|member| compared.iter().all(|m| m.id() != member.id()))
+            .map(|member| (member, why_not_compared(&member.seen.hash_kv)))
+            .collect();
+        let agreeing = groups.first().map_or(0, |(_, group)| group.len());
+        let minority = compared
+            .into_iter()
+            .skip(agreeing)
+            .filter(|_| agreeing >= self.quorum.quorum)
+            .collect();
+        HashComparison {
+            groups,
+            missing,
+            minority,
+        }
+    }
+
+    /// Whether every voter is known to hold the same data.
+    pub(crate) fn data_is_equal(&self) -> bool {
+        let groups = self.compare_hashes(|_| true).groups;
+        matches!(&groups[..], [(_, equal)] if equal.len() == self.quorum.voters)
+    }
+
+    /// Whether a member's data differs from a quorum's, or etcd has marked it as corrupt.
+    pub fn has_wrong_data(&self, member_id: MemberId) -> bool {
+        let (minority, kind) = (self.compare_hashes(|_| true).minority, AlarmKind::Corrupt);
+        minority.iter().any(|m| m.id() == member_id)
+            || self.alarms().contains(&Alarm { member_id, kind })
+    }
+}
+
+fn why_not_compared(hash: &Probe<HashKv>) -> String {
+    match hash {
+        Probe::Failed { error } => error.message.clone(),
+        Probe::Skipped { reason } => reason.clone(),
+        Probe::Answered { value, .. } => format!(
+            "its hash is for revision {} compacted to {}, unlike the others",
+            value.revision, value.compact_revision
+        ),
+        Probe::NotTried => "its hash was not requested".to_owned(),
+    }
+}

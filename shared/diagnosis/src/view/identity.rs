@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which member and which cluster a process belongs to.
+
+use serde::Serialize;
+
+use super::health::is_split_off;
+use super::{ClusterView, MemberView, cluster_id, parse_initial_cluster};
+use crate::model::{EtcdConfig, ListedMember, ProcessObservation};
+
+/// The name and URLs under which a member will be added again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Target {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    pub client_urls: Vec<String>,
+}
+
+impl Target {
+    /// The configuration of the process takes precedence over the member list.
+    pub fn of(listed: Option<&ListedMember>, process: Option<&ProcessObservation>) -> Self {
+        let listed = listed.cloned().unwrap_or_default();
+        let config = process.map(|p| p.config.clone()).unwrap_or_default();
+        let urls = |flag| Some(config.urls(flag)).filter(|urls| !urls.is_empty());
+        Self {
+            name: config.get("name").map_or(listed.name, str::to_owned),
+            peer_urls: urls("initial-advertise-peer-urls").unwrap_or(listed.peer_urls),
+            client_urls: urls("advertise-client-urls").unwrap_or(listed.client_urls),
+        }
+    }
+
+    /// Whether one of these peer URLs is the target's.
+    pub fn is_at(&self, peer_urls: &[String]) -> bool {
+        peer_urls.iter().any(|url| self.peer_urls.contains(url))
+    }
+}
+
+/// What answers at a target's client URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Responder {
+    Nobody,
+    ThisCluster,
+    OtherCluster,
+}
+
+/// The other members that a process names in its `--initial-cluster`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InitialPeers {
+    None,
+    /// At least one is a member of this cluster.
+    Listed,
+    /// None is a member of this cluster. Holds the first peer URL.
+    Unlisted(String),
+}
+
+impl<'a> ClusterView<'a> {
+    /// The listed member at the target's peer URL, which etcd keeps unique, or else of its name. Failing
+    /// both, the unlisted process at its address.
+    pub fn member_of(&self, target: &Target) -> Option<&MemberView<'a>> {
+        let by_url = self.listed().find(|(l, _)| target.is_at(&l.peer_urls));
+        let by_name = self
+            .listed()
+            .find(|(l, _)| l.is_started() && l.name == target.name);
+        let mut unlisted = self.members.iter().filter(|m| m.listed().is_none());
+        by_url.or(by_name).map(|(_, member)| member).or_else(|| {
+            unlisted.find(|member| {
+                let mut urls = target.client_urls.iter();
+                urls.any(|url| url.trim_end_matches('/') == member.endpoint())
+            })
+        })
+    }
+
+    pub fn responder(&self, target: &Target) -> Responder {
+        let member = self.member_of(target);
+        let Some((member, header)) = member.and_then(|m| Some((m, m.seen.header()?))) else {
+            return Responder::Nobody;
+        };
+        let port = |url: &str| {
+            url.trim_end_matches('/')
+                .rsplit(':')
+                .next()
+                .map(str::to_owned)
+        };
+        let mut ports = target.client_urls.iter().map(|url| port(url));
+        if is_split_off(self.observation, member.seen) {
+            Responder::OtherCluster
+        } else if Some(header.cluster_id) == self.observation.cluster_id {
+            Responder::ThisCluster
+        } else if target.client_urls.is_empty() || ports.any(|own| own == port(member.endpoint())) {
+            Responder::OtherCluster
+        } else {
+            // A second cluster on the same host answered, not the target.
+            Responder::Nobody
+        }
+    }
+
+    pub fn initial_peers(&self, config: &EtcdConfig) -> InitialPeers {
+        let own = config.urls("initial-advertise-peer-urls");
+        let mut named = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        named.remove(config.get("name").unwrap_or_default());
+        let mut peers: Vec<String> = named.into_values().flatten().collect();
+        peers.retain(|url| !own.contains(url));
+        let mut listed = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
+        match peers.first() {
+            None => InitialPeers::None,
+            Some(_) if listed.any(|url| peers.contains(url)) => InitialPeers::Listed,
+            Some(url) => InitialPeers::Unlisted(url.clone()),
+        }
+    }
+
+    /// Whether an unlisted process was a member of this cluster, by its answer or its configuration.
+    pub(crate) fn is_former_member(&self, member: &MemberView<'_>) -> bool {
+        member.listed().is_none()
+            && match (member.seen.header(), &member.seen.process) {
+                (Some(header), _) => Some(header.cluster_id) == self.observation.cluster_id,
+                (None, Some(process)) => {
+                    self.initial_peers(&process.config) == InitialPeers::Listed
+                }
+                (None, None) => false,
+            }
+    }
+
+    /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
+    /// looks the same whether it was scaled down or this member lost its data and started over.
+    pub(crate) fn lone_founder(&self) -> Option<&MemberView<'a>> {
+        let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;
+        (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
+    }
+
+    /// The highest revision among this cluster's members.
+    pub(crate) fn revision(&self) -> Option<i64> {
+        self.members
+            .iter()
+            .filter(|m| m.is_own)
+            .filter_map(MemberView::revision)
+            .max()
+    }
+}
+
+impl MemberView<'_> {
+    pub(crate) fn revision(&self) -> Option<i64> {
+        Some(self.seen.header()?.revision)
+    }
+
+    /// Whether its log shows that the cluster removed it.
+    pub(crate) fn was_removed(&self) -> bool {
+        let cause = self.log().and_then(|log| log.diagnosis.cause.as_ref());
+        cause.is_some_and(|cause| cause.id == super::log_reading::MEMBER_REMOVED)
+    }
+}

@@ -1,0 +1,353 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The one view of a cluster from which both health's advice and replace's plan are derived.
+
+mod etcd_ids;
+mod hashes;
+pub(crate) mod health;
+mod identity;
+pub(crate) mod log_reading;
+mod quorum;
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
+pub use hashes::HashComparison;
+pub use health::member_health;
+pub use identity::{InitialPeers, Responder, Target};
+use jiff::Timestamp;
+use log_reading::{LogReading, damages_data};
+pub use quorum::{followed_leader, quorum_size, tolerance};
+
+use crate::commands::Commands;
+use crate::model::{
+    Alarm, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, Probe, ProbeError,
+    ProbeErrorKind, ProcessState, QuorumFacts, Subject,
+};
+
+/// An observation with the conclusions that can be drawn from it.
+#[derive(Clone, Debug)]
+pub struct ClusterView<'a> {
+    /// The observation.
+    pub observation: &'a Observation,
+    /// Its members with their health, in an order that does not depend on the observation's.
+    pub members: Vec<MemberView<'a>>,
+    /// Quorum arithmetic.
+    pub quorum: QuorumFacts,
+}
+
+/// One member with its health.
+#[derive(Clone, Debug)]
+pub struct MemberView<'a> {
+    /// What was seen.
+    pub seen: &'a MemberObservation,
+    /// Whether it does its work.
+    pub health: MemberHealth,
+    /// Whether it answers as the listed member of this cluster.
+    pub is_own: bool,
+    /// Scanned on first use, because a replacement builds many views and rarely needs it.
+    log: OnceCell<Option<LogReading>>,
+}
+
+impl<'a> ClusterView<'a> {
+    /// Prepares an observation for the rules.
+    pub fn new(observation: &'a Observation) -> Self {
+        let mut members: Vec<_> = observation
+            .members
+            .iter()
+            .map(|seen| MemberView {
+                seen,
+                health: member_health(observation, seen),
+                is_own: health::answers_as_listed(observation, seen),
+                log: OnceCell::new(),
+            })
+            .collect();
+        members.sort_by(|a, b| a.order().cmp(&b.order()));
+        let quorum = quorum::quorum_facts(members.iter().map(|m| (m.seen, &m.health)));
+        let mut view = Self {
+            observation,
+            members,
+            quorum,
+        };
+        if view.is_slow() {
+            view.quorum.tolerance = view.quorum.tolerance.max(0);
+        }
+        view
+    }
+
+    /// Commands for remedies.
+    pub fn commands(&self) -> Commands<'a> {
+        Commands(self.observation)
+    }
+
+    /// When the observation was taken: the rules' only clock.
+    pub fn now(&self) -> Timestamp {
+        self.observation.taken_at
+    }
+
+    /// Members of the list.
+    pub fn listed(&self) -> impl Iterator<Item = (&'a ListedMember, &MemberView<'a>)> {
+        self.members
+            .iter()
+            .filter_map(|m| m.seen.listed.as_ref().map(|l| (l, m)))
+    }
+
+    /// Members that report their status under the listed identity.
+    pub fn own(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
+        self.members
+            .iter()
+            .filter(|m| m.is_own && m.seen.status.value().is_some())
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
+        self.members.iter().filter(|m| m.is_voter())
+    }
+
+    /// The listed member with this id.
+    pub fn member(&self, id: MemberId) -> Option<&MemberView<'a>> {
+        self.listed().map(|(_, m)| m).find(|m| m.id() == id)
+    }
+
+    /// The member that reports itself as the leader.
+    pub(crate) fn leader(&self) -> Option<&MemberView<'a>> {
+        self.own()
+            .filter(|m| m.leader() == Some(m.id()))
+            .max_by_key(|m| m.health.is_healthy())
+    }
+
+    /// Every active alarm, once.
+    pub fn alarms(&self) -> Vec<Alarm> {
+        let members = self.members.iter().filter(|m| m.is_own);
+        let mut alarms: Vec<Alarm> = members
+            .filter_map(|m| m.seen.alarms.value())
+            .flatten()
+            .copied()
+            .collect();
+        alarms.sort();
+        alarms.dedup();
+        alarms
+    }
+
+    /// Whether it is certain that there is no quorum. Unreachable members may still have one, unless a
+    /// running member reports that it has no leader.
+    pub fn quorum_is_lost(&self) -> bool {
+        let quorum = &self.quorum;
+        quorum.voters > 0
+            && !self.quorum_holds()
+            && !self.is_slow()
+            && (quorum.unknown_voters < quorum.quorum || self.own().any(says_no_leader))
+    }
+
+    /// A restarted member accepts connections but serves nothing until a leader is elected.
+    pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
+        let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
+        self.quorum_is_lost()
+            && member.silent_with(&hangs).is_some()
+            && matches!(
+                member.process_state(),
+                ProcessState::Running | ProcessState::Unknown
+            )
+            && !member.has_lost_its_data()
+    }
+
+    /// Whether a quorum was proven: some voter answered a linearizable read.
+    pub fn quorum_holds(&self) -> bool {
+        self.quorum.healthy_voters > 0
+    }
+
+    /// Whether nobody confirms a read, although a majority follows a leader: the cluster answers too
+    /// late, and has not lost its quorum.
+    pub fn is_slow(&self) -> bool {
+        !self.quorum_holds() && followed_leader(self.observation).is_some()
+    }
+}
+
+impl<'a> MemberView<'a> {
+    /// Its entry in the list.
+    pub fn listed(&self) -> Option<&'a ListedMember> {
+        self.seen.listed.as_ref()
+    }
+
+    /// Its id, or etcd's "no member" (0) for a process that is not listed and does not answer.
+    pub fn id(&self) -> MemberId {
+        self.seen.id().unwrap_or_default()
+    }
+
+    /// The leader that it follows.
+    pub fn leader(&self) -> Option<MemberId> {
+        Some(self.seen.status.value()?.leader).filter(|id| id.0 != 0)
+    }
+
+    pub(crate) fn log(&self) -> Option<&LogReading> {
+        self.log.get_or_init(|| LogReading::of(self.seen)).as_ref()
+    }
+
+    pub(crate) fn process_state(&self) -> ProcessState {
+        self.seen
+            .process
+            .as_ref()
+            .map_or(ProcessState::Unknown, |p| p.state)
+    }
+
+    pub(crate) fn has_force_new_cluster(&self) -> bool {
+        let process = self.seen.process.as_ref();
+        process.is_some_and(|p| p.config.is_true("force-new-cluster"))
+    }
+
+    /// Whether a restart cannot bring it back: its files are damaged, or it formed its own cluster.
+    pub(crate) fn has_lost_its_data(&self) -> bool {
+        let cause = || self.log()?.diagnosis.cause.as_ref();
+        !self.is_own && (health::lists_only_itself(self.seen) || cause().is_some_and(damages_data))
+    }
+
+    /// Name to show.
+    pub fn label(&self) -> &'a str {
+        &self.seen.label
+    }
+
+    /// The name that `kubectl etcd-replace node` takes: the member's, its id where another has that
+    /// name, too; else the process's, else the node's, else its address (an entry that never started has
+    /// no name).
+    pub fn name_to_replace(&self) -> String {
+        let seen = self.seen;
+        if let Some(listed) = self.listed().filter(|l| l.is_started()) {
+            return if seen.label == listed.name {
+                listed.name.clone()
+            } else {
+                listed.id.to_string()
+            };
+        }
+        let process = seen.process.as_ref().and_then(|p| p.config.get("name"));
+        let node = seen.node.as_ref().map(|n| n.name.as_str());
+        let address = self
+            .listed()
+            .and_then(|l| l.peer_urls.first())
+            .and_then(|url| host(url));
+        let name = process.or(node).or(address);
+        name.unwrap_or(&seen.label).to_owned()
+    }
+
+    /// The subject of a finding about it.
+    pub fn subject(&self) -> Subject {
+        Subject::Member {
+            id: self.seen.id(),
+            name: self.seen.label.clone(),
+        }
+    }
+
+    /// Whether it is listed as a voter.
+    pub fn is_voter(&self) -> bool {
+        self.listed().is_some_and(|l| !l.is_learner)
+    }
+
+    /// The endpoint asked, or a word for it.
+    pub fn endpoint(&self) -> &'a str {
+        self.seen.endpoint.as_deref().unwrap_or("its endpoint")
+    }
+
+    /// The first error of the calls of etcd's API: the one that tells what is wrong with the way.
+    pub fn api_error(&self) -> Option<&'a ProbeError> {
+        self.seen
+            .status
+            .error()
+            .or_else(|| self.seen.linearizable_read.error())
+            .or_else(|| self.seen.serializable_read.error())
+    }
+
+    /// Whether it answers, and so late that clients give up on many of their requests: by a read that took
+    /// longer than any healthy one, or by its own pages, where no alarm is what they tell of.
+    pub fn is_late(&self) -> bool {
+        const LATE_MS: f64 = 1500.0;
+        let seen = self.seen;
+        let pages = [&seen.http_health, &seen.http_readyz].map(Probe::value);
+        let says_so = pages.iter().flatten().any(|page| {
+            !page.healthy && page.status_code != 404 // There is no /readyz before 3.4.29 and 3.5.11.
+        });
+        let has_no_alarm = seen.alarms.value().is_some_and(Vec::is_empty);
+        let took_ms = seen.linearizable_read.took_ms();
+        took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && says_so && has_no_alarm)
+    }
+
+    /// Whether nothing of etcd's API answered and the first error is of one of these kinds.
+    pub fn silent_with(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
+        if self.seen.answered() {
+            return None;
+        }
+        self.api_error().filter(|e| kinds.contains(&e.kind))
+    }
+
+    /// Where it stands among the others, whatever order it was observed in.
+    fn order(&self) -> impl Ord + use<'a> {
+        let process = self.seen.process.as_ref();
+        (
+            self.seen.listed.is_none(),
+            &self.seen.label,
+            self.seen.id(),
+            &self.seen.endpoint,
+            process.map(|p| (&p.seen_on, &p.name)),
+        )
+    }
+}
+
+fn says_no_leader(member: &MemberView<'_>) -> bool {
+    let status = member.seen.status.value();
+    let no_leader_in_status = status.is_some_and(|s| s.leader.0 == 0);
+    let read = member.seen.linearizable_read.error();
+    let no_leader_on_read = read.is_some_and(|e| {
+        // etcd's own patience is over: that alone says nothing of a leader that the status names.
+        let is_late = e.message.contains("request timed out") && status.is_some();
+        e.kind == ProbeErrorKind::NoLeader && !is_late
+    });
+    member.is_voter() && (no_leader_in_status || no_leader_on_read)
+}
+
+/// The host of a URL, brackets of an IPv6 address taken off.
+pub(crate) fn host(url: &str) -> Option<&str> {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let authority = rest.split('/').next()?;
+    if let Some(v6) = authority.strip_prefix('[') {
+        return v6.split(']').next();
+    }
+    Some(
+        authority
+            .rsplit_once(':')
+            .map_or(authority, |(host, _)| host),
+    )
+}
+
+/// A list in a form that compares: sorted by id, URLs sorted.
+pub fn list_text(list: &[ListedMember]) -> String {
+    let mut list: Vec<_> = list.iter().collect();
+    list.sort_by_key(|m| m.id);
+    let texts: Vec<_> = list
+        .into_iter()
+        .map(|m| {
+            let mut urls = m.peer_urls.clone();
+            urls.sort();
+            let role = if m.is_learner { " learner" } else { "" };
+            format!("{} {:?}{role} {}", m.id, m.name, urls.join(","))
+        })
+        .collect();
+    texts.join("; ")
+}
+
+/// The members' names, separated by commas.
+pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>) -> String {
+    let labels: Vec<_> = members.into_iter().map(MemberView::label).collect();
+    labels.join(", ")
+}
+
+/// The members' names by the value that each reports.
+pub(crate) fn group_by<'v, 'a: 'v, K: Ord>(
+    members: impl Iterator<Item = &'v MemberView<'a>>,
+    key: impl Fn(&'a MemberObservation) -> Option<K>,
+) -> BTreeMap<K, Vec<&'a str>> {
+    let mut groups: BTreeMap<K, Vec<_>> = BTreeMap::new();
+    for member in members {
+        if let Some(key) = key(member.seen) {
+            groups.entry(key).or_default().push(member.label());
+        }
+    }
+    groups
+}
