@@ -39,7 +39,7 @@ fn nothing_that_says_where_etcd_is() {
     complains(
         &Run::new().run(),
         2,
-        "nothing says where etcd is",
+        "cannot find an etcd cluster",
         "--docker-host",
     );
 }

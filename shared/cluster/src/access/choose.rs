@@ -47,7 +47,7 @@ pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
         .find(|(applies, _)| *applies)
         .map(|(_, via)| *via)
         .ok_or_else(|| {
-            ShownError::usage("nothing says where etcd is")
+            ShownError::usage("cannot find an etcd cluster")
             .caused_by("no flag, no ETCDCTL_ENDPOINTS, no kubeconfig with a current context, no \
                         etcd files on this machine")
             .hinted(

@@ -96,7 +96,7 @@ impl KubeTask {
                 self.told.abort();
                 Err(KubeError::TimedOut {
                     server: self.server.clone(),
-                    what: "telling the nodes".to_owned(),
+                    what: "listing the nodes".to_owned(),
                     seconds: limit.as_secs(),
                 })
             });

@@ -18,7 +18,7 @@ pub struct DiscoveredNode {
     pub machine: Result<Arc<dyn Machine>, ShownError>,
     pub installation: Option<Installation>,
     /// Its node name, member name and addresses, as far as they are known.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// Whether only etcd's member list led to it, which it stops doing once its member is removed.
     pub is_from_member_list: bool,
 }
@@ -55,7 +55,19 @@ impl DiscoveredNodes {
         machines.find(|machine| machine.name() == name)
     }
 
-    pub(super) fn set(&self, nodes: Vec<DiscoveredNode>) {
+    /// Fails if every connection has been lost, after which a member's silence means nothing.
+    pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
+        let nodes = self.all();
+        if nodes.is_empty() || nodes.iter().any(|node| node.connection().is_some()) {
+            return Ok(());
+        }
+        Err(ShownError::unknown(
+            "the ssh connections were lost, so the state of the members is unknown",
+        )
+        .hinted("check your network connection to the nodes"))
+    }
+
+    pub(crate) fn set(&self, nodes: Vec<DiscoveredNode>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
     }
 }

@@ -92,6 +92,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     };
     let manifest_folders = access.manifest_folders.clone();
     gathering.run(seeds, access).await;
+    settings.nodes.check_connections()?;
 
     let (processes, asked) = (&mut gathering.processes, &mut gathering.asked);
     if !settings.with_neighbours {

@@ -9,7 +9,7 @@ use super::group::push;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Docker access")]
 pub struct DockerArgs {
-    /// Docker engine of a node (can be repeated); {address} and {node} stand for each node's own,
+    /// Docker engine of a node (can be repeated); {address} and {node} are filled in for each node,
     /// as in ssh://root@{address}
     #[arg(long, value_name = "[NODE=]URL", verbatim_doc_comment)]
     pub docker_host: Vec<DockerHostArg>,

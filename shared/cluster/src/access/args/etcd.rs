@@ -23,19 +23,19 @@ pub struct EtcdArgs {
     /// Key of the client certificate [env: ETCDCTL_KEY]
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// etcd user, with password after a colon if it is not given otherwise [env: ETCDCTL_USER]
+    /// etcd user name, optionally followed by a colon and the password [env: ETCDCTL_USER]
     #[arg(long, value_name = "NAME[:PASSWORD]")]
     pub user: Option<String>,
     /// Password of the etcd user [env: ETCDCTL_PASSWORD]
     #[arg(long, value_name = "PASSWORD")]
     pub password: Option<String>,
-    /// Accept any server certificate of etcd (not of the API server) [env: ETCDCTL_INSECURE_SKIP_TLS_VERIFY]
+    /// Do not verify etcd's server certificates (the API server's is still verified) [env: ETCDCTL_INSECURE_SKIP_TLS_VERIFY]
     #[arg(long)]
     pub insecure_skip_tls_verify: bool,
-    /// Time allowed for a connection to a member [env: ETCDCTL_DIAL_TIMEOUT] [default: 2s]
+    /// Timeout for connecting to a member [env: ETCDCTL_DIAL_TIMEOUT] [default: 2s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub dial_timeout: Option<Duration>,
-    /// Time allowed for one call to a member [env: ETCDCTL_COMMAND_TIMEOUT] [default: 5s]
+    /// Timeout for each request to a member [env: ETCDCTL_COMMAND_TIMEOUT] [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub command_timeout: Option<Duration>,
 }

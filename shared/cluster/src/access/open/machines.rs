@@ -137,7 +137,7 @@ impl Opener {
             return Err(no_node_error(arrivals));
         }
         let what = distribution.map_or("etcd", Distribution::name);
-        let source = format!("{what} on {} over ssh", hosts.join(", "));
+        let source = format!("{what} on {}", hosts.join(", "));
         let processes = Some(channel_of(arrivals));
         let mut access = self.finish(
             Via::Ssh,

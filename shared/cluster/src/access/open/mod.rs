@@ -181,8 +181,8 @@ impl Opener {
         if seeds.is_empty() {
             return Err(
                 ShownError::usage("`--via endpoints` needs endpoints").hinted(
-                    "give `--endpoints https://HOST:2379,…`, or set ETCDCTL_ENDPOINTS (which does not \
-                     count beside flags of kubectl's and docker's kind)",
+                    "add `--endpoints https://HOST:2379,…`. ETCDCTL_ENDPOINTS is ignored if you pass \
+                     Kubernetes, ssh or Docker flags",
                 ),
             );
         }
@@ -232,7 +232,7 @@ impl Opener {
             // Nothing came: say why, engine by engine.
             let mut error = ShownError::unknown("no Docker engine showed an etcd container");
             if patterns && nodes.is_empty() {
-                error = error.caused_by("Kubernetes names no node that carries etcd");
+                error = error.caused_by("Kubernetes lists no etcd node");
             }
             while let Some(arrival) = processes.recv().await {
                 if let Arrival::Missing { place, error: why } = arrival {
@@ -364,10 +364,10 @@ impl Opener {
         let Some(mut task) = self.kube.take() else {
             return match cached {
                 Some(topology) => Ok(Nodes::Earlier(topology, None)),
-                None => Err(
-                    ShownError::usage("there is no kubeconfig that tells the nodes")
-                        .hinted("name it with `--kubeconfig FILE`, or name each engine by itself"),
-                ),
+                None => Err(ShownError::usage(
+                    "{address} and {node} need a kubeconfig to list the nodes",
+                )
+                .hinted("add `--kubeconfig FILE`, or use the address of a node")),
             };
         };
         let Some(topology) = cached else {
@@ -385,7 +385,7 @@ impl Opener {
             Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
             None => (
                 format!(
-                    "the API server at {} has not told the nodes within {} s",
+                    "the API server at {} did not list the nodes within {} s",
                     task.server,
                     patience.as_secs_f64()
                 ),
@@ -515,18 +515,17 @@ fn streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
 fn without_nodes(error: KubeError) -> ShownError {
     let is_down =
         (error.is_passing() && !error.says_no()) || matches!(error, KubeError::TimedOut { .. });
-    let begin = if matches!(error, KubeError::NoEtcd { .. }) {
-        "its own member is down, where another API server may have one that works, or the cluster has lost its \
-         quorum: point the kubeconfig at another API server, or "
+    let why = if matches!(error, KubeError::NoEtcd { .. }) {
+        "either this API server's etcd member is down or the cluster has lost quorum. "
     } else if is_down {
-        "when etcd is down the API server beside it is down with it: point the kubeconfig at another \
-         API server, or "
+        "an API server goes down with its etcd member. "
     } else {
-        "without Kubernetes "
+        ""
     };
     ShownError::from(error).hinted(format!(
-        "{begin}reach etcd with `--ssh USER@ADDRESS` (one node is enough), with `--endpoints` and its \
-         certificates, or on a \
-         control-plane node with `--via local`"
+        "{why}To reach etcd without it:\n\
+         - add `--ssh USER@ADDRESS` for any one etcd node\n\
+         - point the kubeconfig at another API server\n\
+         - use `--endpoints` with etcd's certificates, or `--via local` on a control-plane node"
     ))
 }

@@ -70,6 +70,9 @@ impl SshDiscovery<'_> {
             Some(survey) => seen.insert((visit.host_name.clone(), survey.endpoints.clone())),
             None => true,
         });
+        if known.is_empty() && !self.settings.kube_given {
+            use_host_names(&mut visits);
+        }
         self.settings.nodes.set(nodes_of(&visits));
         Ok(visits)
     }
@@ -146,7 +149,7 @@ impl SshDiscovery<'_> {
             folder.node =
                 name.or_else(|| Some(installation.as_ref()?.config.get("name")?.to_owned()));
         }
-        visit.host_name = host_name.unwrap_or_default();
+        visit.host_name = host_name.unwrap_or_default().trim().to_lowercase();
         (visit.survey, visit.node.installation) = (Some(survey), installation);
     }
 
@@ -160,6 +163,7 @@ impl SshDiscovery<'_> {
         let uses_names = peers
             .iter()
             .any(|(name, _)| *name == first.destination.host);
+        peers.sort();
         let mut seen = BTreeSet::new();
         peers.retain(|(name, address)| {
             let is_visited = |visit: &NodeVisit| {
@@ -323,6 +327,35 @@ async fn stored_peers(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
         })
         .collect();
     Some(endpoints.into_iter().take(MAX_STORED_PEERS).collect())
+}
+
+/// Without Kubernetes, a node is called by its host name, as the kubelet does by default, unless
+/// that could also mean another node.
+fn use_host_names(visits: &mut [NodeVisit]) {
+    let claims = |name: &str| {
+        visits
+            .iter()
+            .filter(|visit| visit.host_name == name || visit.node.is_called(name))
+            .count()
+    };
+    let is_unique: Vec<bool> = visits
+        .iter()
+        .map(|visit| !visit.host_name.is_empty() && claims(&visit.host_name) == 1)
+        .collect();
+    for (visit, _) in visits
+        .iter_mut()
+        .zip(is_unique)
+        .filter(|(_, is_unique)| *is_unique)
+    {
+        visit.node.names.push(visit.host_name.clone());
+        for process in visit
+            .survey
+            .iter_mut()
+            .flat_map(|survey| &mut survey.processes)
+        {
+            process.node.get_or_insert_with(|| visit.host_name.clone());
+        }
+    }
 }
 
 fn nodes_of(visits: &[NodeVisit]) -> Vec<DiscoveredNode> {

@@ -245,7 +245,20 @@ async fn sudo_password(destination: &Destination) -> Result<String, LoginError> 
             let shown = terminal.write_str(&prompt);
             let _ = sender.send(shown.and_then(|()| terminal.read_secure_line()).ok());
         });
+        let _echo = EchoGuard;
         *password = answer.await.ok().flatten();
     }
     password.clone().ok_or(LoginError::SudoNeedsPassword)
+}
+
+/// Turns the terminal's echo back on, which a prompt that Ctrl-C interrupts leaves off.
+struct EchoGuard;
+
+impl Drop for EchoGuard {
+    fn drop(&mut self) {
+        let _ = std::process::Command::new("stty")
+            .arg("echo")
+            .stderr(Stdio::null())
+            .status();
+    }
 }
