@@ -208,6 +208,7 @@ pub async fn once(
     hash: bool,
 ) -> Result<Assessment, ShownError> {
     let access = open(settings).await?;
+    let nodes = access.settings.nodes.clone();
     let keys = access.cache_keys.clone();
     let options = ObserveOptions {
         without_hash: !hash,
@@ -230,6 +231,7 @@ pub async fn once(
         let options = PostmortemOptions {
             copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
             docker_context: args.access.docker.docker_context.clone(),
+            nodes,
         };
         add_evidence(&mut assessment, &options).await;
     }

@@ -23,7 +23,7 @@ pub(super) enum CopyError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// It is larger than was allowed.
-    #[error("it has {} MiB: `--read-db={}` reads so much", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
+    #[error("it has {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
     TooLarge {
         /// Its size.
         bytes: u64,

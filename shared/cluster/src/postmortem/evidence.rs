@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use db_report::{DbReport, Fault, FilesReport, LostData, Severity, Verdict, printable};
+use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict, printable};
 
 /// Faults that are named; the command tells of all.
 const MAX_FAULTS: usize = 2;
@@ -16,23 +16,7 @@ pub(super) fn of_files(report: &FilesReport) -> Vec<String> {
         .raft_snapshots
         .iter()
         .filter_map(|s| s.fault.as_ref());
-    let faults = wal
-        .chain(snapshots)
-        .chain(&report.faults)
-        .filter(|fault| fault.severity == Severity::Damage)
-        .take(MAX_FAULTS)
-        .map(|fault| {
-            let place = fault.file.iter().cloned();
-            let offset = fault.offset.map(|offset| format!("offset {offset}"));
-            let place: Vec<String> = place.chain(offset).collect();
-            let place = if place.is_empty() {
-                String::new()
-            } else {
-                format!("{}: ", place.join(", "))
-            };
-            printable(&format!("{place}{}", fault.words))
-        });
-    let faults: Vec<String> = faults.collect();
+    let faults = of_file_faults(wal.chain(snapshots).chain(&report.faults));
     if report.verdict == Verdict::Unknown {
         // The member came back to life meanwhile: pages of two moments say nothing.
         return Vec::new();
@@ -61,7 +45,26 @@ pub(super) fn of_database(report: &DbReport) -> Vec<String> {
     found.iter().map(|text| printable(text)).collect()
 }
 
-fn is_sound(report: &DbReport) -> bool {
+/// The damage in the WAL or the raft snapshots.
+pub(super) fn of_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
+    faults
+        .filter(|fault| fault.severity == Severity::Damage)
+        .take(MAX_FAULTS)
+        .map(|fault| {
+            let place = fault.file.iter().cloned();
+            let offset = fault.offset.map(|offset| format!("offset {offset}"));
+            let place: Vec<String> = place.chain(offset).collect();
+            let place = if place.is_empty() {
+                String::new()
+            } else {
+                format!("{}: ", place.join(", "))
+            };
+            printable(&format!("{place}{}", fault.words))
+        })
+        .collect()
+}
+
+pub(super) fn is_sound(report: &DbReport) -> bool {
     matches!(report.verdict, Verdict::Sound | Verdict::Warning)
 }
 

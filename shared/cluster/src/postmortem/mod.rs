@@ -10,6 +10,7 @@ mod mounts;
 mod place;
 mod read;
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests;
 
 pub use read::{PostmortemOptions, add_evidence};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ pub(super) fn mounts(container: &Value) -> Vec<&Value> {
 }
 
 /// Where `path` of the container lies on its node; `None` in the container's own layer.
-pub(super) fn on_node(mounts: &[&Value], path: &str) -> Option<PathBuf> {
+pub(super) fn on_node(mounts: &[&Value], path: &str) -> Option<String> {
     let covering = mounts.iter().filter_map(|mount| {
         let rest = Path::new(path)
             .strip_prefix(mount["Destination"].as_str()?)
@@ -22,7 +22,11 @@ pub(super) fn on_node(mounts: &[&Value], path: &str) -> Option<PathBuf> {
         Some((rest, source?))
     });
     let (rest, source) = covering.min_by_key(|(rest, _)| rest.components().count())?;
-    Some(Path::new(source).join(rest))
+    Some(
+        format!("{source}/{}", rest.display())
+            .trim_end_matches('/')
+            .to_owned(),
+    )
 }
 
 #[cfg(test)]
@@ -43,7 +47,7 @@ mod tests {
         ]});
         for container in [kept, answered] {
             let found = on_node(&mounts(&container), "/var/lib/rancher/etcd/");
-            assert_eq!(found, Some(PathBuf::from("/var/lib/etcd")));
+            assert_eq!(found, Some("/var/lib/etcd".to_owned()));
             assert_eq!(on_node(&mounts(&container), "/data"), None);
         }
     }

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use containers::docker::{Engine, EngineOptions, Environment, resolve};
-use db_report::wal_identity;
+use db_report::{wal_identity, wal_identity_of};
 use diagnosis::model::{ProcessKind, ProcessObservation};
 use serde_json::Value;
 
 use super::candidate::Candidate;
 use super::mounts::{mounts, on_node};
+use crate::access::DiscoveredNodes;
+use crate::machine::Machine;
 
-/// What the source for this machine says where a process was seen.
-const HERE: &str = "this machine";
+/// A WAL segment names its member within this many bytes.
+const WAL_HEAD_BYTES: u64 = 4096;
 /// Where an engine of this machine keeps what it knows of a container.
 const KEPT: &str = "/var/lib/docker/containers";
 
@@ -24,6 +27,12 @@ pub(super) enum Place {
         data_dir: PathBuf,
         /// `--wal-dir`, where etcd was given one.
         wal_dir: Option<PathBuf>,
+    },
+    /// On a node that is reached over ssh.
+    Remote {
+        machine: Arc<dyn Machine>,
+        wal: String,
+        data_dir: String,
     },
     /// In a container, by its engine.
     Container {
@@ -39,17 +48,42 @@ pub(super) enum Place {
 /// Finds the files of a member; `None` where nobody tells a way.
 pub(super) async fn find(
     candidate: &Candidate,
+    nodes: &DiscoveredNodes,
     docker_context: Option<&str>,
     deadline: Duration,
 ) -> Option<Place> {
     let process = &candidate.process;
     let data_dir = absolute(process, "data-dir")?;
     let wal_dir = absolute(process, "wal-dir");
-    if process.seen_on == HERE {
-        // In a container (kind) the process sees its own folders by these paths, and the machine's own
-        // etcd may lie there.
-        let place = here(process, &data_dir, wal_dir.as_deref());
-        return place.filter(|place| !place.is_anothers(candidate));
+    if let Some(machine) = nodes.machine(&process.seen_on) {
+        let (mut data_dir, mut wal_dir) = (data_dir, wal_dir);
+        if process.kind == ProcessKind::DockerContainer {
+            let container = container_on(&machine, process.id.as_ref()?).await?;
+            let mounts = mounts(&container);
+            data_dir = on_node(&mounts, &data_dir)?;
+            wal_dir = wal_dir.and_then(|wal_dir| on_node(&mounts, &wal_dir));
+        }
+        // A process in a kind node has its own files at these paths, and the machine's may be another member's.
+        let wal = wal_dir
+            .clone()
+            .unwrap_or_else(|| format!("{data_dir}/member/wal"));
+        if let (Some(found), Some(own)) =
+            (wal_owner(machine.as_ref(), &wal).await, candidate.member)
+            && found != own.0
+        {
+            return None;
+        }
+        return Some(match machine.is_local() {
+            true => Place::Here {
+                data_dir: data_dir.into(),
+                wal_dir: wal_dir.map(PathBuf::from),
+            },
+            false => Place::Remote {
+                machine,
+                wal,
+                data_dir,
+            },
+        });
     }
     if process.kind != ProcessKind::DockerContainer {
         return None;
@@ -76,27 +110,39 @@ fn absolute(process: &ProcessObservation, flag: &str) -> Option<String> {
     path.starts_with('/').then(|| path.to_owned())
 }
 
-/// What the source for this machine found: a container whose engine may be dead, else a process or
-/// static pod, which sees the data dir where the machine has it.
-fn here(process: &ProcessObservation, data_dir: &str, wal_dir: Option<&str>) -> Option<Place> {
-    if process.kind == ProcessKind::DockerContainer {
-        let file = Path::new(KEPT)
-            .join(process.id.as_ref()?)
-            .join("config.v2.json");
-        let kept: Value = serde_json::from_str(&std::fs::read_to_string(file).ok()?).ok()?;
-        return mounted(&kept, data_dir, wal_dir);
+/// A container's definition, from Docker's files if the engine does not answer.
+async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
+    if let Some(engine) = machine.docker_engine().await
+        && let Ok(container) = engine
+            .with_deadline(Duration::from_secs(3))
+            .inspect_container(id)
+            .await
+    {
+        return Some(container);
     }
-    Some(Place::Here {
-        data_dir: data_dir.into(),
-        wal_dir: wal_dir.map(PathBuf::from),
-    })
+    let stored = machine
+        .read_text(&format!("{KEPT}/{id}/config.v2.json"))
+        .await;
+    serde_json::from_str(&stored.ok()?).ok()
+}
+
+/// The id of the member that wrote the WAL in this directory.
+async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
+    let names = machine.list(directory).await.ok()?;
+    let segment = names.iter().find(|name| name.ends_with(".wal"))?;
+    let head = machine
+        .read_range(&format!("{directory}/{segment}"), 0, WAL_HEAD_BYTES)
+        .await;
+    Some(wal_identity_of(&head.ok()?).ok()?.member_id)
 }
 
 fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<Place> {
     let mounts = mounts(container);
     Some(Place::Here {
-        data_dir: on_node(&mounts, data_dir)?,
-        wal_dir: wal_dir.and_then(|wal_dir| on_node(&mounts, wal_dir)),
+        data_dir: on_node(&mounts, data_dir)?.into(),
+        wal_dir: wal_dir
+            .and_then(|wal_dir| on_node(&mounts, wal_dir))
+            .map(PathBuf::from),
     })
 }
 
@@ -108,12 +154,6 @@ impl Place {
         };
         let own = candidate.member.map(|member| member.0);
         own.is_some() && self.member() == own
-    }
-
-    /// Whether the log that lies there says that it is another member's.
-    fn is_anothers(&self, candidate: &Candidate) -> bool {
-        let (there, own) = (self.member(), candidate.member.map(|member| member.0));
-        there.is_some() && own.is_some() && there != own
     }
 
     /// The id of the member whose log lies there, as far as it can be read.

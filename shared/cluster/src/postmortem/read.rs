@@ -1,24 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use db_report::{CheckOptions, FileSource, InspectOptions, check_source, inspect};
+use db_report::{CheckOptions, FileSource, InspectOptions, WalReport, check_source, inspect};
 use diagnosis::model::{Assessment, Evidence};
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::candidate::{Candidate, candidates};
-use super::copy::copy_file;
-use super::evidence::{of_database, of_files};
+use super::copy::{CopyError, copy_file};
+use super::evidence::{is_sound, of_database, of_file_faults, of_files};
 use super::place::{Place, find};
+use crate::access::DiscoveredNodes;
+use crate::machine::Machine;
 
 /// How long the files of this machine are read: some gigabytes from a good disk.
 const READ_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a copy through an engine may take.
 const COPY_DEADLINE: Duration = Duration::from_secs(120);
+
+/// The largest database that is read over ssh unless `--read-db` sets another limit.
+const SSH_LIMIT_BYTES: u64 = 256 << 20;
 
 /// How far to go for a dead member's files.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +33,8 @@ pub struct PostmortemOptions {
     pub copy_bytes: Option<u64>,
     /// The Docker context that was named.
     pub docker_context: Option<String>,
+    /// The machines that the observation reached.
+    pub nodes: DiscoveredNodes,
 }
 
 /// Reads the files of members that died of them, where that is possible, and adds what they show
@@ -43,7 +51,11 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
 
 async fn look(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
-    let place = timeout(READ_DEADLINE, find(candidate, context, COPY_DEADLINE)).await;
+    let place = timeout(
+        READ_DEADLINE,
+        find(candidate, &options.nodes, context, COPY_DEADLINE),
+    )
+    .await;
     let (source, texts) = match place {
         Ok(Some(Place::Here { data_dir, wal_dir })) => {
             let mut source = format!("kubectl etcd-health db {}", data_dir.display());
@@ -70,6 +82,16 @@ async fn look(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidenc
             };
             (source, texts)
         }
+        Ok(Some(Place::Remote {
+            machine,
+            wal,
+            data_dir,
+        })) => {
+            let read = read_remote(machine.as_ref(), &data_dir, &wal, options.copy_bytes).await;
+            let texts =
+                read.unwrap_or_else(|error| vec![format!("the database was not read: {error}")]);
+            (format!("{data_dir} on {}", machine.name()), texts)
+        }
         Ok(None) | Err(_) => return Vec::new(),
     };
     let evidence = texts.into_iter().map(|text| Evidence {
@@ -90,6 +112,65 @@ async fn read_here(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
             .map_or_else(|_| Vec::new(), |report| of_files(&report))
     };
     within(READ_DEADLINE, work).await
+}
+
+/// Checks the files in memory, because they hold the cluster's Secrets and their private keys.
+pub(super) async fn read_remote(
+    machine: &dyn Machine,
+    data_dir: &str,
+    wal: &str,
+    limit: Option<u64>,
+) -> Result<Vec<String>, CopyError> {
+    let deadline = limit.map_or(READ_DEADLINE, |_| COPY_DEADLINE);
+    let mut limit = limit.unwrap_or(SSH_LIMIT_BYTES);
+    let check = async {
+        let database = fetch(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
+        let report = check_source(
+            &database.as_slice(),
+            CheckOptions::for_this_machine(),
+            &|_| (),
+        );
+        drop(database);
+        if !is_sound(&report) {
+            return Ok(of_database(&report));
+        }
+        let mut segments = BTreeMap::new();
+        let names = machine.list(wal).await.unwrap_or_default();
+        for name in names
+            .into_iter()
+            .rev()
+            .filter(|name| name.ends_with(".wal"))
+        {
+            let Ok(bytes) = fetch(machine, &format!("{wal}/{name}"), limit).await else {
+                break;
+            };
+            limit = limit.saturating_sub(bytes.len() as u64);
+            segments.insert(name, bytes);
+        }
+        let faults = of_file_faults(WalReport::of_segments(&segments).faults.iter());
+        Ok(if segments.is_empty() || faults.is_empty() {
+            of_database(&report)
+        } else {
+            faults
+        })
+    };
+    timeout(deadline, check)
+        .await
+        .unwrap_or_else(|_| Ok(vec![too_slow(deadline)]))
+}
+
+async fn fetch(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>, CopyError> {
+    let before = machine.metadata(path).await?;
+    let bytes = before.size_bytes;
+    if bytes > limit {
+        return Err(CopyError::TooLarge { bytes });
+    }
+    let content = machine.read_range(path, 0, bytes).await?;
+    // A mix of old and new pages would look like damage.
+    if machine.metadata(path).await? != before {
+        return Err(std::io::Error::other("etcd wrote to the file meanwhile").into());
+    }
+    Ok(content)
 }
 
 async fn read_copy(file: File) -> Vec<String> {
@@ -125,7 +206,7 @@ async fn within(
 
 fn too_slow(deadline: Duration) -> String {
     format!(
-        "the database was not read whole within {} s",
+        "the database could not be read within {} s",
         deadline.as_secs()
     )
 }

@@ -101,7 +101,14 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
         .enable_all()
         .build()
         .unwrap();
-    runtime.block_on(add_evidence(&mut assessment, &PostmortemOptions::default()));
+    let options = PostmortemOptions::default();
+    options.nodes.set(vec![crate::access::DiscoveredNode {
+        machine: Ok(crate::machine::local(&Default::default()).unwrap()),
+        installation: None,
+        names: Vec::new(),
+        is_from_member_list: false,
+    }]);
+    runtime.block_on(add_evidence(&mut assessment, &options));
     let findings = assessment.findings.iter();
     findings
         .flat_map(|finding| &finding.evidence)
@@ -149,4 +156,27 @@ fn files_that_nobody_blames_are_left_alone() {
     assert!(read(ProcessState::Exited, LOG));
     assert!(!read(ProcessState::Exited, &log));
     assert!(!read(ProcessState::Paused, LOG));
+}
+
+#[tokio::test]
+async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
+    let dir = data_dir(|_| ());
+    let data = dir.path().display().to_string();
+    let wal = format!("{data}/member/wal");
+    let machine = crate::machine::local(&Default::default()).unwrap();
+    let check = |limit| super::read::read_remote(machine.as_ref(), &data, &wal, Some(limit));
+    assert!(check(u64::MAX).await.unwrap()[0].contains("every page"));
+    assert!(
+        check(1)
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("--read-db=1")
+    );
+    let segment = format!("{wal}/0000000000000000-0000000000000000.wal");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[600..640].fill(0xaa);
+    fs::write(segment, bytes).unwrap();
+    let found = check(u64::MAX).await.unwrap();
+    assert!(found[0].contains(".wal, offset"), "{found:?}");
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
@@ -8,7 +9,7 @@ use super::report::{SegmentReport, WalReport};
 use crate::Progress;
 use crate::filefault::{FileFault, FileFaultKind};
 use crate::report::Verdict;
-use crate::source::{FileSource, Source as _};
+use crate::source::{FileSource, Source};
 
 /// A segment by its name: `seq-index.wal`, both as 16 hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +58,32 @@ pub fn check_wal(
     start: Option<u64>,
     progress: &(dyn Fn(Progress) + Sync),
 ) -> io::Result<WalReport> {
-    let segments = segments_in(dir)?;
+    let open = |name: &str| FileSource::open(&dir.join(name));
+    Ok(check_segments(&segments_in(dir)?, open, start, progress))
+}
+
+impl WalReport {
+    /// Checks the newest segments of a WAL, held in memory by file name.
+    pub fn of_segments(files: &BTreeMap<String, Vec<u8>>) -> Self {
+        let segments = files.keys().filter_map(|name| {
+            let (sequence, first_index) = segment_name(name)?;
+            Some(Segment {
+                sequence,
+                first_index,
+                name: name.clone(),
+            })
+        });
+        let open = |name: &str| Ok(files.get(name).map(Vec::as_slice).unwrap_or_default());
+        check_segments(&segments.collect::<Vec<_>>(), open, None, &|_| ())
+    }
+}
+
+fn check_segments<S: Source>(
+    segments: &[Segment],
+    open: impl Fn(&str) -> io::Result<S>,
+    start: Option<u64>,
+    progress: &(dyn Fn(Progress) + Sync),
+) -> WalReport {
     let mut chain = Chain::default();
     let mut reports: Vec<SegmentReport> = Vec::new();
     if segments.is_empty() {
@@ -100,8 +126,7 @@ pub fn check_wal(
         if number > 0 && number == first_read {
             chain.begin();
         }
-        let path = dir.join(&segment.name);
-        match FileSource::open(&path) {
+        match open(&segment.name) {
             Ok(file) => {
                 reports.push(chain.read(&segment.name, &file, number == last));
                 progress(Progress::Bytes(file.len()));
@@ -121,7 +146,7 @@ pub fn check_wal(
         .get(first_read)
         .filter(|_| first_read > 0)
         .map(|segment| segment.name.clone());
-    Ok(report)
+    report
 }
 
 impl Chain {
