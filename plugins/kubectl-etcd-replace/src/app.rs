@@ -10,11 +10,11 @@ use cli::output::{Printer, PrinterArgs};
 use crate::commands::{self, Command as Subcommand};
 use crate::{completion, exit};
 
-/// Replace a broken etcd member, and refuse whatever could lose data
+/// Replace a broken etcd member without risking data or quorum
 ///
-/// Shows the plan and asks once. Then it takes a verified snapshot of a healthy member, stops the
-/// broken one, removes it, sets its data aside, adds it anew, starts it with the right settings, and
-/// waits until the cluster is whole. Every step can be resumed.
+/// Shows a plan and asks for confirmation. It then takes a verified snapshot, stops and removes the
+/// broken member, sets its data aside, adds it back, and waits until it has caught up. An interrupted
+/// replacement can be resumed at any step.
 #[derive(Parser)]
 #[command(
     name = "kubectl-etcd_replace",
@@ -37,13 +37,13 @@ pub const NAMES: Names = PLUGINS[1];
 
 const EXAMPLES: &str = "\
 Examples:
-  # What would be done, with every command that an operator would type
-  kubectl etcd-replace plan node-1 --docker-host ssh://root@{address}
-  # Do it
-  kubectl etcd-replace node node-1 --docker-host ssh://root@{address}
-  # Go on after an interruption
+  # Show the plan, with the equivalent manual commands
+  kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
+  # Replace the member
+  kubectl etcd-replace node node-1 --ssh ubuntu@{address}
+  # Resume an interrupted replacement
   kubectl etcd-replace resume
-  # See it work first, on a disposable cluster that is broken on purpose
+  # Practice on a disposable cluster
   kubectl etcd-replace rehearse
 
 Exit codes:

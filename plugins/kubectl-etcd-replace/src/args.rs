@@ -103,10 +103,15 @@ impl ReplaceArgs {
         printer: Printer,
     ) -> Result<Opened, ShownError> {
         let settings = access::settings(&self.access)?;
-        // A dead member takes its time to be known as dead.
-        let progress = printer.progress("looking at every member", None);
+        // A spinner would erase the password prompts of ssh and sudo.
+        let progress = settings
+            .ssh
+            .is_empty()
+            .then(|| printer.progress("checking the members", None));
         let opened = unless_stopped(Session::open(self.options()?, settings, name, adopt)).await;
-        progress.finish_and_clear();
+        if let Some(progress) = progress {
+            progress.finish_and_clear();
+        }
         opened
     }
 }

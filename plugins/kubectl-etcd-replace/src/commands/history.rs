@@ -3,6 +3,7 @@
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
+use cluster::access::args::AccessArgs;
 use replacement::journal::{HISTORY_SCHEMA, History, load_all, runs_folder};
 
 use crate::exit;
@@ -10,8 +11,10 @@ use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # Every replacement begun on this machine, how it ended and what it set aside
-  kubectl etcd-replace history -o yaml";
+  # List the replacements started on this machine, their results and what they set aside
+  kubectl etcd-replace history -o yaml
+
+The history covers all clusters. The access flags are accepted but have no effect.";
 
 /// `history`.
 #[derive(Args)]
@@ -20,6 +23,9 @@ pub struct HistoryArgs {
     /// Output format
     #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
+    /// Accepted so that the same flags work with every command. The history is local.
+    #[command(flatten)]
+    _access: AccessArgs,
 }
 
 /// Shows every run.

@@ -15,16 +15,18 @@ use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # Show the plan, ask for the member's name, replace it (each node's Docker engine over ssh)
-  kubectl etcd-replace node node-1 --docker-host ssh://root@{address}
-  # On a kubeadm cluster, through the API server, without a question
+  # Show the plan, ask for confirmation, and replace the member over ssh
+  kubectl etcd-replace node node-1 --ssh ubuntu@{address}
+  # If the API server is down, name any one etcd node
+  kubectl etcd-replace node node-1 --ssh ubuntu@10.0.0.1
+  # Use a helper pod (kubeadm 1.32 or earlier) and skip the confirmation
   kubectl etcd-replace node node-1 --context prod --yes";
 
 /// `node NAME`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct NodeArgs {
-    /// A Kubernetes node, an etcd member's name or id, or its address
+    /// The node name, or the member's name, id or address
     pub name: String,
     /// Show the plan and change nothing
     #[arg(long)]

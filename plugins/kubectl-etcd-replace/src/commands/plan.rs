@@ -10,16 +10,16 @@ use crate::show::Format;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Every step with the commands that an operator would type; nothing is changed
-  kubectl etcd-replace plan node-1 --docker-host ssh://root@{address}
-  # The same as data
+  # Show each step and its equivalent manual commands, without changing anything
+  kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
+  # Print the plan as JSON
   kubectl etcd-replace plan node-1 --context prod -o json";
 
 /// `plan NAME`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
-    /// A Kubernetes node, an etcd member's name or id, or its address
+    /// The node name, or the member's name, id or address
     pub name: String,
     /// Output format
     #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]

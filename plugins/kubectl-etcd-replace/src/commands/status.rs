@@ -16,8 +16,8 @@ use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # What was begun on this machine and not ended, and who holds the lock in etcd
-  kubectl etcd-replace status --docker-host ssh://root@{address}";
+  # List unfinished replacements and show who holds the lock in etcd
+  kubectl etcd-replace status --ssh ubuntu@{address}";
 
 /// `status`.
 #[derive(Args)]
