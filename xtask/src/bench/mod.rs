@@ -9,6 +9,7 @@ mod fleet;
 mod health;
 mod inspect;
 mod replace;
+mod ssh;
 mod startup;
 mod times;
 
@@ -25,6 +26,8 @@ pub enum Bench {
     Inspect(inspect::BenchInspect),
     /// `kubectl etcd-health` beside etcdctl's calls; start-up and sizes
     Health(health::BenchHealth),
+    /// `kubectl etcd-health --ssh` beside one `ssh NODE sudo etcdctl endpoint status`
+    Ssh,
     /// `kubectl etcd-replace node` beside the same steps as etcdctl's and docker's commands
     Replace(replace::BenchReplace),
     /// `kubectl etcd-health --all-contexts` beside a shell loop over single checks
@@ -41,6 +44,7 @@ impl Bench {
             Self::Db(db) => db.run(printer),
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
+            Self::Ssh => ssh::run(printer),
             Self::Replace(replace) => replace.run(printer),
             Self::Fleet => fleet::run(printer),
             Self::DbOnce(once) => once.run(printer),

@@ -46,6 +46,24 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_REPLACE_CRASHES", "all")],
     },
     Entry {
+        name: "ssh-drops",
+        what: "a replacement over ssh whose connections are killed at each step, then resumed",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_ssh",
+            "--",
+            "dropped_connections",
+            "--nocapture",
+        ],
+        env: &[(
+            "ETCD_SSH_DROP_AT",
+            "lock,snapshot,save,stop,remove,set-aside,add,recreate,wait,verify",
+        )],
+    },
+    Entry {
         name: "replace-outages",
         what: "a survivor dying and the target's network cut at every step of a replacement",
         cargo: &[

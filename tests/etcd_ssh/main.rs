@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Both plugins over `--ssh`, against real sshd, sudo, Docker and etcd. TCP forwarding is off.
+//! Static pods over ssh are covered in `etcd_kubeadm`.
+#![allow(clippy::unwrap_used)]
+
+mod login;
+mod replacement;
+mod workstation;

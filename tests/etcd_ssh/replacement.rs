@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::{self, File};
+use std::time::{Duration, Instant};
+
+use lab::fault::Fault;
+use lab::{Leash, PATIENCE, Run, Scenarios};
+
+use crate::workstation::{Workstation, expect};
+
+const TARGET: usize = 1;
+
+/// CI drops the connections once the member is no longer listed, when its node is hardest to find
+/// again. `cargo xtask soak` names every step in `ETCD_SSH_DROP_AT`.
+#[test]
+fn the_advised_replacement_survives_dropped_connections() {
+    let steps = std::env::var("ETCD_SSH_DROP_AT").unwrap_or_else(|_| "set-aside".to_owned());
+    let mut scenarios = Scenarios::default();
+    for step in steps.split(',') {
+        scenarios.run(step, || repair(step));
+    }
+    scenarios.end();
+}
+
+fn repair(step: &str) {
+    let user = Workstation::new();
+    user.lab
+        .break_(Fault::named("multiref").unwrap(), TARGET)
+        .unwrap();
+    user.lab.put("written", "before").unwrap();
+    user.allow_only_ssh();
+    let ssh = format!("--ssh ubuntu@{}", user.lab.node(0).address);
+    let evidence = [
+        "db-multiref",
+        "multiple references",
+        "/var/lib/etcd on ssh://",
+    ];
+    let report = expect(
+        &mut user.health(&format!("-owide --read-db {ssh}")),
+        4,
+        &evidence,
+    );
+    let advice = report
+        .lines()
+        .find_map(|line| line.split_once("replace node "));
+    let (_, advice) = advice.unwrap_or_else(|| panic!("{report}"));
+
+    drop_connections(&user, &format!("node {advice} --yes"), "snapshot");
+    expect(&mut user.replace("rollback --yes"), 0, &[]);
+    fs::remove_dir_all(user.home.path().join(".local/state")).unwrap();
+
+    let (is_finished, output) = drop_connections(&user, &format!("node {advice} --yes"), step);
+    // The last step can be over before the connections are.
+    assert!(!is_finished || step == "verify", "{output}");
+    if !is_finished {
+        assert!(output.contains("replace resume"), "{output}");
+        expect(&mut user.replace(&format!("resume {ssh}")), 0, &[]);
+    }
+    expect(&mut user.health(&ssh), 0, &[]);
+    expect(
+        &mut user.replace(&format!("history --kubeconfig unused {ssh}")),
+        0,
+        &["etcd-n2"],
+    );
+    let cleanup = format!("cleanup n2 {ssh}");
+    let leftovers = expect(&mut user.replace(&cleanup), 4, &["member.before-"]);
+    let names = leftovers
+        .lines()
+        .filter_map(|line| line.strip_prefix("kept "));
+    expect(
+        user.replace(&cleanup)
+            .args(names.flat_map(|name| ["--confirm", name.trim()])),
+        0,
+        &["removed"],
+    );
+    assert_eq!(user.on_node(TARGET, "ls -A /var/lib/etcd").trim(), "member");
+    user.assert_nothing_left();
+
+    user.open_firewall();
+    let get = user.lab.etcdctl_on([user.lab.node(TARGET)]);
+    let value = get
+        .args(["get", "written", "--print-value-only"])
+        .ok()
+        .unwrap();
+    assert_eq!(value.trim(), "before");
+}
+
+/// Kills the plugin's ssh clients when `step` starts. Returns whether it succeeded, and its output.
+fn drop_connections(user: &Workstation, arguments: &str, step: &str) -> (bool, String) {
+    user.take_ssh_calls();
+    let path = user.home.path().join("output");
+    let file = File::create(&path).unwrap();
+    let mut command = user.replace(arguments);
+    command.stdout(file.try_clone().unwrap()).stderr(file);
+    let mut child = Leash::from(command.spawn().unwrap());
+    let output = || fs::read_to_string(&path).unwrap();
+    let (mark, deadline) = (format!(r#""step":"{step}""#), Instant::now() + 2 * PATIENCE);
+    while !user.journal().contains(&mark) {
+        let is_running = child.try_wait().unwrap().is_none() && Instant::now() < deadline;
+        assert!(is_running, "{}", output());
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    let clients = user.take_ssh_calls();
+    assert_eq!(clients.len(), 3, "one connection per node");
+    Run::new("kill").arg("-KILL").args(clients).try_it();
+    (child.wait().unwrap().success(), output())
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::process::{Command, ExitCode};
+use std::time::Instant;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use lab::{Lab, LabSpec};
+
+use super::health::{Programs, load_average, met};
+use super::times::{Times, row, seconds};
+
+const RUNS: u32 = 15;
+const TARGET_RATIO: f64 = 2.0;
+
+/// Measures a check of three nodes over ssh beside one etcdctl call over ssh, both with sudo.
+pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
+    let programs = Programs::built();
+    let binary = programs.health()?;
+    let mut lab = Lab::shared(LabSpec::named("ssh"))?;
+    lab.only_looked();
+    let (node, bin) = (lab.node(0), lab.ssh().wrapper_folder);
+    let health = |destination: &str| {
+        let mut command = lab::user_command(&binary, &lab.folder().join("bench-home"));
+        command
+            .env("PATH", &bin)
+            .env("KUBECONFIG", lab.kubeconfig());
+        command.args(["--fail-on=degraded", "--ssh", destination]);
+        command
+    };
+    let first = format!("ubuntu@{}", node.address);
+    let mut etcdctl = Command::new(bin.join("ssh"));
+    etcdctl
+        .args([&first, "sudo"])
+        .arg(&lab.binaries().etcdctl)
+        .args(["endpoint", "status", "--endpoints", &node.client_url()])
+        .arg("--cacert=/etc/kubernetes/ssl/kube-ca.pem")
+        .args([
+            "--cert",
+            &node.certificate(""),
+            "--key",
+            &node.certificate("-key"),
+        ]);
+    let mut cases = [
+        ("--ssh ubuntu@{address}", health("ubuntu@{address}")),
+        ("--ssh ubuntu@ONE-NODE", health(&first)),
+        ("ssh NODE sudo etcdctl", etcdctl),
+    ]
+    .map(|(name, command)| (name, command, Times::default()));
+    // The first round fills the caches and does not count.
+    for round in 0..=RUNS {
+        for (name, command, times) in &mut cases {
+            let start = Instant::now();
+            let failed = ShownError::failed(format!("`{name}` failed"));
+            match command.output() {
+                Ok(output) if output.status.success() => {
+                    times.add((round > 0).then(|| start.elapsed()))
+                }
+                Ok(output) => return Err(failed.caused_by(String::from_utf8_lossy(&output.stderr))),
+                Err(error) => return Err(failed.caused_by(error)),
+            }
+        }
+    }
+    printer.note(&format!(
+        "{} build; load average {}",
+        programs.profile,
+        load_average()
+    ));
+    printer.data(&format!(
+        "{:28} {:>9} {:>9} {:>9}",
+        "seconds", "median", "min", "max"
+    ));
+    let [all, one, peer] = cases.map(|(name, _, times)| {
+        printer.data(&row(name, &times, seconds));
+        times.median().as_secs_f64()
+    });
+    let is_met = all / peer <= TARGET_RATIO;
+    printer.data(&format!(
+        "ratio to etcdctl: {:.2} (target {TARGET_RATIO}: {}); starting from one node: {:.2}",
+        all / peer,
+        met(is_met),
+        one / peer
+    ));
+    Ok(ExitCode::from(u8::from(!is_met && programs.is_release())))
+}
