@@ -23,15 +23,10 @@ jobs:
           echo "$SHA256  krew.tar.gz" | sha256sum --check --strict
           tar -xzf krew.tar.gz ./krew-linux_amd64
           echo "KREW=$PWD/krew-linux_amd64" >> "$GITHUB_ENV"
-      - name: The lab unpacks packages of Debian, which Ubuntu's apt does not know
-        run: |
-          sudo apt-get update
-          sudo apt-get install --no-install-recommends --yes debian-archive-keyring
-          echo "LAB_DEBIAN_MIRROR=https://deb.debian.org/debian" >> "$GITHUB_ENV"
       - name: Every check and every test, as root because the lab makes namespaces and engines
         # sudo has a PATH of its own (secure_path), whatever it is told to preserve.
         run: >-
-          sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME,KREW,LAB_DEBIAN_MIRROR
+          sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME,KREW
           env "PATH=$PATH" .ci/run
   reproducible:
     uses: ./.github/workflows/reproducible.yml

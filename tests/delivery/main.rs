@@ -3,6 +3,7 @@
 //! Delivery: what a stranger gets and installs, and whether it then works where kubectl, docker
 //! and the shells look for it.
 
+mod demo;
 mod help;
 mod install;
 mod krew_install;

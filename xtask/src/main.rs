@@ -54,7 +54,7 @@ enum Command {
     CheckTargets(check_targets::CheckTargets),
     /// Make what a release consists of: archives, checksums, krew manifests and index
     Dist(dist::Dist),
-    /// The newcomer's first command: bring a cluster up, break it as in the incident, diagnose it
+    /// Start an etcd cluster, corrupt one member, diagnose it and repair it
     Demo(demo::Demo),
     /// Install the programs with completion and manual pages, as kubectl and docker want them
     Install(install::Install),

@@ -74,7 +74,7 @@ impl Lab {
             _ => {
                 Self::down_abandoned(&spec.root);
                 teardown::down(&spec.folder(), name)?;
-                teardown::watch(&spec, run, &directory.join(name))?;
+                teardown::watch(&spec, run, Some(&directory.join(name)))?;
                 Self::up(spec)?
             }
         };
@@ -85,6 +85,18 @@ impl Lab {
             changed: true,
             lock,
         })
+    }
+
+    /// A lab outside the pool that is taken down when this process ends, however that happens.
+    ///
+    /// # Errors
+    /// Those of [`Lab::up`].
+    pub fn temporary(mut spec: LabSpec) -> Result<Self> {
+        let run = TestRun::of_process(std::process::id());
+        spec.name = format!("{}{RUN_SEPARATOR}{}", spec.name, run.pid());
+        spec.check()?;
+        teardown::watch(&spec, run, None)?;
+        Self::up(spec)
     }
 
     /// Takes down the pooled labs whose test run has ended. Their watchdogs normally do that, but

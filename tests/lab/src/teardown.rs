@@ -25,19 +25,19 @@ pub(crate) fn down(folder: &Path, name: &str) -> Result<()> {
 /// Waits until the run has ended, or until no test has used the lab for a minute: an idle cluster
 /// takes processor time from the remaining tests. It holds the lab's lock during the teardown.
 const WATCHDOG: &str = r#"
-exec 8<"$2"
+[ -z "$2" ] || exec 8<"$2"
 while kill -0 "$1"; do
-    [ -n "$(find "$2" -mmin +1)" ] && flock --nonblock 8 && break
+    [ -n "$2" ] && [ -n "$(find "$2" -mmin +1)" ] && flock --nonblock 8 && break
     sleep 2
 done
 exec sh -c "$3" teardown "$4" "$5"
 "#;
 
-/// Starts a process in its own session that takes a pooled lab down, even if the run is killed.
-pub(crate) fn watch(spec: &LabSpec, run: TestRun, lock: &Path) -> Result<()> {
+/// Starts a process in its own session that takes a lab down, even if the run is killed.
+pub(crate) fn watch(spec: &LabSpec, run: TestRun, lock: Option<&Path>) -> Result<()> {
     Run::new("sh")
         .args(["-c", WATCHDOG, "watchdog", &run.pid().to_string()])
-        .arg(lock)
+        .arg(lock.unwrap_or(Path::new("")))
         .arg(SCRIPT)
         .arg(spec.folder())
         .arg(&spec.name)

@@ -123,14 +123,10 @@ fn an_engine_comes_back_with_its_containers() {
 
 #[test]
 fn two_labs_live_side_by_side_and_leave_nothing() {
-    let spec = |name: &str| {
-        LabSpec::named(format!("{name}-{}", std::process::id()))
-            .members(1)
-            .without_api()
-    };
+    let spec = |name: &str| LabSpec::named(name).members(1).without_api();
     let (first, second) = std::thread::scope(|scope| {
-        let first = scope.spawn(|| Lab::up(spec("left")).unwrap());
-        let second = scope.spawn(|| Lab::up(spec("right")).unwrap());
+        let first = scope.spawn(|| Lab::temporary(spec("left")).unwrap());
+        let second = scope.spawn(|| Lab::temporary(spec("right")).unwrap());
         (first.join().unwrap(), second.join().unwrap())
     });
     assert_ne!(first.node(0).address, second.node(0).address);

@@ -3,6 +3,8 @@
 //! The demonstration: the incident from alert to healthy, and its picture.
 
 mod command;
+mod loopback;
+mod nodes;
 mod picture;
 mod session;
 

@@ -3,6 +3,7 @@
 use super::EtcdCtl;
 use crate::error::Result;
 use crate::node::Node;
+use crate::run::Run;
 use crate::wait::{self, PATIENCE};
 
 /// etcd's default for `--max-txn-ops`.
@@ -12,19 +13,26 @@ const OPERATIONS: usize = 128;
 /// database has branch pages, old revisions and enough leaves to damage. They lie under a resource
 /// that no API server serves: it would choke on values that are not its own.
 pub(crate) fn seed(ctl: &EtcdCtl, node: &Node, keys: usize) -> Result<()> {
-    let first: Vec<usize> = (0..keys).collect();
-    let again: Vec<usize> = (0..keys).step_by(3).collect();
-    for (round, numbers) in [first, again].iter().enumerate() {
-        for chunk in numbers.chunks(OPERATIONS) {
-            let puts: String = chunk.iter().map(|number| put(*number, round)).collect();
-            wait::until("the lab's own data", PATIENCE, || {
-                let txn = ctl.on([node]).args(["txn"]);
-                let done = txn.input(format!("\n{puts}\n\n")).ok();
-                done.map(|_| ()).map_err(|error| error.to_string())
-            })?;
+    EtcdCtl::seed(|| ctl.on([node]), keys)
+}
+
+impl EtcdCtl {
+    /// Writes the keys of [`seed`] through any etcdctl command.
+    pub(crate) fn seed(etcdctl: impl Fn() -> Run, keys: usize) -> Result<()> {
+        let first: Vec<usize> = (0..keys).collect();
+        let again: Vec<usize> = (0..keys).step_by(3).collect();
+        for (round, numbers) in [first, again].iter().enumerate() {
+            for chunk in numbers.chunks(OPERATIONS) {
+                let puts: String = chunk.iter().map(|number| put(*number, round)).collect();
+                wait::until("the lab's own data", PATIENCE, || {
+                    let txn = etcdctl().args(["txn"]);
+                    let done = txn.input(format!("\n{puts}\n\n")).ok();
+                    done.map(|_| ()).map_err(|error| error.to_string())
+                })?;
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 fn put(number: usize, round: usize) -> String {

@@ -49,3 +49,4 @@ pub use fault_type::Fault;
 
 pub(crate) use change::{add_member, label, make_follower, remove_member};
 pub(crate) use disk::take_away;
+pub(crate) use multiref::reference_page_twice;

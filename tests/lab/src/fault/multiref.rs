@@ -16,15 +16,18 @@ pub(super) const FAULT: Fault = Fault {
 };
 
 fn apply(_: &Lab, node: &Node) -> Result<()> {
-    edit_stopped(node, &db(node), |bytes| {
-        let mut bolt = Bolt::open(bytes)?;
-        let places = bolt.branch_ids(bolt.bucket(b"key")?)?;
-        let [first, second, ..] = places[..] else {
-            return Err(LabError::value(
-                "the bucket \"key\" has fewer than two pages",
-            ));
-        };
-        let id = bolt.id_at(first)?;
-        bolt.set_id(second, id)
-    })
+    edit_stopped(node, &db(node), reference_page_twice)
+}
+
+/// Makes two entries of a branch page refer to the same child.
+pub(crate) fn reference_page_twice(bytes: &mut Vec<u8>) -> Result<()> {
+    let mut bolt = Bolt::open(bytes)?;
+    let places = bolt.branch_ids(bolt.bucket(b"key")?)?;
+    let [first, second, ..] = places[..] else {
+        return Err(LabError::value(
+            "the bucket \"key\" has fewer than two pages",
+        ));
+    };
+    let id = bolt.id_at(first)?;
+    bolt.set_id(second, id)
 }

@@ -129,8 +129,38 @@ impl EtcdProcesses {
         Ok(())
     }
 
-    fn log(&self, index: usize) -> PathBuf {
+    /// The log file of a member.
+    pub fn log(&self, index: usize) -> PathBuf {
         self.directory.path().join(format!("m{index}.log"))
+    }
+
+    /// Injects the fault `multiref` and waits until the member has crashed. Returns its database file.
+    pub fn corrupt(&mut self, index: usize) -> Result<PathBuf> {
+        crate::etcd::EtcdCtl::seed(|| self.etcdctl(index), crate::EtcdSpec::default().keys)?;
+        // A snapshot makes etcd commit its pending writes to the database file.
+        let snapshot = self.directory.path().join("snapshot.db");
+        self.etcdctl(index)
+            .args(["snapshot", "save"])
+            .arg(snapshot)
+            .ok()?;
+        self.kill(index);
+        let path = self
+            .directory
+            .path()
+            .join(format!("m{index}/member/snap/db"));
+        let mut bytes = fs::read(&path).map_err(LabError::file("read", &path))?;
+        crate::fault::reference_page_twice(&mut bytes)?;
+        fs::write(&path, bytes).map_err(LabError::file("write", &path))?;
+        self.join(index)?;
+        let mut process = self.members[index].process.take();
+        until("the crash of etcd", PATIENCE, || {
+            let status = process
+                .as_mut()
+                .and_then(|process| process.try_wait().ok()?);
+            status.ok_or_else(|| "it is running".to_owned())
+        })?;
+        self.wait_healthy()?;
+        Ok(path)
     }
 
     /// Kills a member.
