@@ -136,6 +136,14 @@ fn add_users(node: &Node) -> Result<()> {
         let path = node.host_path(file);
         fs::write(&path, text).map_err(LabError::file("write", &path))
     };
+    // With the host's /root as its home, every login would run the developer's shell start-up files,
+    // which can be slow or block on a lock.
+    super::engine::folder(&node.host_path("/var/lib/home/root"))?;
+    let accounts = fs::read_to_string(node.host_path("/etc/passwd")).unwrap_or_default();
+    write(
+        "/etc/passwd",
+        &accounts.replace(":/root:", ":/var/lib/home/root:"),
+    )?;
     for ((user, hash), id) in USERS.into_iter().zip(61_000..) {
         let home = format!("/var/lib/home/{user}");
         super::engine::folder(&node.host_path(&home))?;
