@@ -4,10 +4,10 @@ use std::thread;
 
 use lab::loopback::{EtcdProcesses, SilentPort, TOKEN, Workstation};
 use lab::setup::EtcdRelease;
-use lab::{OF_THE_MACHINE, PATIENCE, until};
+use lab::{OF_THE_MACHINE, Output, PATIENCE, until};
 use serde_json::json;
 
-use crate::support::{HEALTH, Output, health, promtool};
+use crate::support::{HEALTH, entry, health, promtool};
 
 /// The name of the degraded cluster's context. It needs quoting in a shell and in a label.
 const DEGRADED: &str = r#"it's "b"\$HOME"#;
@@ -73,13 +73,17 @@ fn one_run_reports_healthy_degraded_lost_and_unreachable_clusters() {
                 fail_on,
             ],
         );
-        assert_eq!(output.code, code, "{globs:?} {fail_on}: {output:?}");
+        assert_eq!(output.code, Some(code), "{globs:?} {fail_on}: {output:?}");
     }
 }
 
 fn the_table_lists_the_worst_first(workstation: &Workstation) {
     let output = health(workstation, &["--all-contexts"]);
-    assert_eq!((output.code, output.stderr.as_str()), (5, ""), "{output:?}");
+    assert_eq!(
+        (output.code, output.stderr.as_str()),
+        (Some(5), ""),
+        "{output:?}"
+    );
     let rows: Vec<Vec<&str>> = output
         .stdout
         .lines()
@@ -113,7 +117,7 @@ fn the_table_lists_the_worst_first(workstation: &Workstation) {
             .env("PATH", plugins)
             .args(["-c", rows[2][4]]),
     );
-    assert_eq!(pasted.code, 4, "{pasted:?}");
+    assert_eq!(pasted.code, Some(4), "{pasted:?}");
 }
 
 fn json_holds_each_report(workstation: &Workstation) {
@@ -124,7 +128,7 @@ fn json_holds_each_report(workstation: &Workstation) {
     assert_eq!(output.json()["schema"], "kubectl-etcd/fleet/v1");
     assert_eq!(output.json()["verdict"], "degraded");
     assert!(!output.stdout.contains(TOKEN));
-    let good = &output.context("good")["report"];
+    let good = &entry(&output, "good")["report"];
     assert_eq!(good["schema"], "kubectl-etcd/report/v1");
     assert_eq!(good["quorum"]["healthy_voters"], 3);
     for finding in good["findings"].as_array().unwrap() {
@@ -132,11 +136,11 @@ fn json_holds_each_report(workstation: &Workstation) {
         assert!(finding["severity"] == "info" || of_the_machine, "{finding}");
     }
     assert_eq!(
-        output.context(DEGRADED)["report"]["findings"][0]["subject"]["name"],
+        entry(&output, DEGRADED)["report"]["findings"][0]["subject"]["name"],
         "m1"
     );
     assert_eq!(
-        output.context("eks")["summary"],
+        entry(&output, "eks")["summary"],
         "the control plane is managed by Amazon EKS"
     );
 }
@@ -144,7 +148,7 @@ fn json_holds_each_report(workstation: &Workstation) {
 fn promtool_accepts_the_metrics(workstation: &Workstation) {
     let metrics = |selection: &str, code: i32, expected: &[&str]| {
         let output = health(workstation, &[selection, "-oprometheus"]);
-        assert_eq!(output.code, code, "{output:?}");
+        assert_eq!(output.code, Some(code), "{output:?}");
         promtool()
             .args(["check", "metrics"])
             .input(output.stdout.clone())
@@ -197,7 +201,7 @@ fn the_alert_rules_pass_their_tests() {
 #[test]
 fn one_cluster_is_never_reported_under_another_name() {
     let mut workstation = Workstation::new().unwrap();
-    assert_eq!(health(&workstation, &["--all-contexts"]).code, 2);
+    assert_eq!(health(&workstation, &["--all-contexts"]).code, Some(2));
     let silent = SilentPort::open().unwrap();
     for name in ["eu/prod", "eu:prod"] {
         workstation
@@ -208,13 +212,13 @@ fn one_cluster_is_never_reported_under_another_name() {
         .add_cluster("typo", &json!({ "endpionts": silent.url }))
         .unwrap();
     let output = health(&workstation, &["--all-contexts", "-ojson"]);
-    assert_eq!(output.code, 1, "{output:?}");
+    assert_eq!(output.code, Some(1), "{output:?}");
     assert_eq!(
-        output.context("eu:prod")["error"]["id"],
+        entry(&output, "eu:prod")["error"]["id"],
         "settings-ambiguous"
     );
     assert!(
-        output.context("typo")["summary"]
+        entry(&output, "typo")["summary"]
             .to_string()
             .contains("typo.yaml")
     );
@@ -231,7 +235,11 @@ fn one_cluster_is_never_reported_under_another_name() {
         ["-o", "name"],
     ] {
         let output = health(&workstation, &["--all-contexts", flag, value]);
-        assert_eq!((output.code, output.stdout.as_str()), (2, ""), "{output:?}");
+        assert_eq!(
+            (output.code, output.stdout.as_str()),
+            (Some(2), ""),
+            "{output:?}"
+        );
         assert!(output.stderr.contains(flag), "{output:?}");
     }
 }

@@ -5,10 +5,10 @@
 use std::fs;
 
 use lab::loopback::{RENEWED_ID_TOKEN, SilentPort, TOKEN, Workstation};
-use lab::{Leash, PATIENCE, Run, until};
+use lab::{Leash, Output, PATIENCE, Run, until};
 use serde_json::{Value, json};
 
-use crate::support::{HEALTH, Output, health};
+use crate::support::{HEALTH, entry, health};
 
 const HANG: &str = "sleep 600 & echo $! > pid.new; mv pid.new pid; wait";
 const LOG_IN: &str = r#"echo "$KUBERNETES_EXEC_INFO" >> calls; echo "$CREDENTIAL""#;
@@ -97,11 +97,15 @@ fn a_login_that_hangs_prompts_or_fails_affects_only_its_own_row() {
         &workstation,
         &["--all-contexts", "--context-timeout=6s", "-ojson"],
     );
-    assert_eq!((output.code, output.stderr.as_str()), (1, ""), "{output:?}");
-    assert_eq!(output.context("works")["verdict"], "managed", "{output:?}");
-    assert_eq!(output.context("silent")["verdict"], "unknown");
+    assert_eq!(
+        (output.code, output.stderr.as_str()),
+        (Some(1), ""),
+        "{output:?}"
+    );
+    assert_eq!(entry(&output, "works")["verdict"], "managed", "{output:?}");
+    assert_eq!(entry(&output, "silent")["verdict"], "unknown");
     for (name, _, _, reason) in failures {
-        let entry = output.context(name);
+        let entry = entry(&output, name);
         assert_eq!(entry["verdict"], "unknown");
         assert!(entry["summary"].to_string().contains(reason), "{entry}");
     }
@@ -144,7 +148,7 @@ fn a_plugin_that_kuberc_forbids_is_not_run() {
         .unwrap();
     for selection in ["--context=prod", "--all-contexts"] {
         let output = health(&workstation, &[selection]);
-        assert_eq!(output.code, 1, "{output:?}");
+        assert_eq!(output.code, Some(1), "{output:?}");
         assert!(
             format!("{output:?}").contains("does not allow"),
             "{output:?}"
@@ -160,7 +164,7 @@ fn a_plugin_that_kuberc_forbids_is_not_run() {
                 .env("KUBERC", kuberc)
                 .arg("--all-contexts"),
         );
-        assert_eq!(output.code, code, "{kuberc}: {output:?}");
+        assert_eq!(output.code, Some(code), "{kuberc}: {output:?}");
     }
 }
 
@@ -186,7 +190,7 @@ fn an_expired_oidc_token_is_renewed_and_saved() {
         )
     };
     let without_kubectl = run();
-    assert_eq!(without_kubectl.code, 1);
+    assert_eq!(without_kubectl.code, Some(1));
     assert!(
         without_kubectl.stdout.contains("OIDC token has expired"),
         "{without_kubectl:?}"
@@ -195,7 +199,7 @@ fn an_expired_oidc_token_is_renewed_and_saved() {
     std::os::unix::fs::symlink(lab::setup::kubectl().unwrap(), workstation.path("kubectl"))
         .unwrap();
     let output = run();
-    assert_eq!(output.code, 0, "{output:?}");
+    assert_eq!(output.code, Some(0), "{output:?}");
     let saved = fs::read_to_string(workstation.path(".kube/config")).unwrap();
     assert_eq!(saved.matches(RENEWED_ID_TOKEN).count(), 2, "{saved}");
     assert_eq!(saved.matches("rotated").count(), 2, "{saved}");

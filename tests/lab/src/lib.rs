@@ -39,6 +39,7 @@ mod teardown;
 mod test_run;
 mod up;
 mod wait;
+mod writers;
 
 pub use built::built;
 pub use error::{LabError, Result};
@@ -56,3 +57,4 @@ pub use shared_lab::SharedLab;
 pub use spec::LabSpec;
 pub use test_run::TestRun;
 pub use wait::{PATIENCE, until};
+pub use writers::{Writers, Written};

@@ -13,6 +13,7 @@ mod etcd;
 mod kubernetes;
 mod packages;
 mod pypi;
+mod reference_client;
 mod say;
 
 pub use cache::root as cache_root;
@@ -23,4 +24,5 @@ pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
 pub use packages::{Tool, check_privileges, ensure_tools, missing_tools};
+pub use reference_client::ReferenceClient;
 pub use say::say;
