@@ -49,6 +49,6 @@ pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};
 pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
-    EntryPosition, HardState, SegmentReport, WalIdentity, WalIdentityError, WalReport, check_wal,
-    segment_name, wal_identity, wal_identity_of,
+    EntryPosition, HardState, MemberChange, ReplayStart, SegmentReport, WalIdentity,
+    WalIdentityError, WalReplay, WalReport, check_wal, segment_name, wal_identity, wal_identity_of,
 };

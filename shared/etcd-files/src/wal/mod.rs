@@ -8,6 +8,7 @@ mod directory;
 mod frame;
 mod identity;
 mod record;
+mod replay;
 mod report;
 
 pub(crate) use chain::Chain;
@@ -15,4 +16,5 @@ pub use directory::{check_wal, segment_name};
 pub(crate) use frame::{Frame, frame_at};
 pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of};
 pub(crate) use record::{ConfStateMessage, RecordKind};
+pub use replay::{MemberChange, ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};
