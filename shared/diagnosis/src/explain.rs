@@ -74,7 +74,8 @@ fn refusal_text(id: &RefusalId) -> String {
         "{id}: {title}\nrefusal of kubectl etcd-replace\n\nWhy\n  {why}\n\nOverride\n  {flag}\n"
     );
     if *id == RefusalId::QuorumLost {
-        text += "\nIf too few members can be started with their data\n";
+        text += "\nIf too few members can be started with their data\n  kubectl etcd-replace recover --dry-run\n";
+        text += "\nIf that command does not support your cluster\n";
         for (number, step) in (1..).zip(RESTORE_STEPS) {
             let _ = writeln!(text, "  {number}. {step}");
         }

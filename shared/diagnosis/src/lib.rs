@@ -6,6 +6,7 @@ pub mod blockers;
 mod commands;
 pub mod explain;
 pub mod model;
+pub mod recovery;
 pub mod releases;
 pub mod rules;
 pub mod view;

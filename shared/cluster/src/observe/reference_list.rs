@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use diagnosis::model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation};
+use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
 
 use super::Asked;
@@ -41,7 +42,10 @@ pub fn choose(
         .iter()
         .filter(|(cluster, own)| {
             let mut others = clusters.iter().filter(|(other, _)| other != cluster);
-            others.any(|(_, others)| is_outcast(own, others))
+            others.any(|(_, others)| {
+                is_superseded(own, others)
+                    || (is_outcast(own, others) && !is_superseded(others, own))
+            })
         })
         .map(|(cluster, _)| *cluster)
         .collect();
@@ -70,6 +74,29 @@ pub fn choose(
         };
     }
     from_configuration(processes)
+}
+
+/// Whether `old` are members that came back after their cluster was recovered as `new`.
+fn is_superseded(old: &[&Asked], new: &[&Asked]) -> bool {
+    let revision = |answers: &[&Asked]| {
+        answers
+            .iter()
+            .filter_map(|answer| Some(answer.header()?.revision))
+            .max()
+            .filter(|revision| *revision > 0)
+    };
+    let is_old_url = |url| {
+        lists(old)
+            .flatten()
+            .any(|member| member.peer_urls.contains(url))
+    };
+    lists(new)
+        .flatten()
+        .flat_map(|member| &member.peer_urls)
+        .any(is_old_url)
+        && revision(new)
+            .zip(revision(old))
+            .is_some_and(|(new, old)| supersedes(new, old))
 }
 
 /// Whether these make a cluster of one member whose peer URL is in the longer list of those.
@@ -143,7 +170,11 @@ pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) ->
     let is_there = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
     let headers = asked.iter().filter_map(Asked::header);
     let own = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
-    let went_back = own.map(|header| header.revision).max() < Some(earlier.revision);
+    let revision = own.map(|header| header.revision).max();
+    if revision.is_some_and(|revision| supersedes(revision, earlier.revision)) {
+        return None;
+    }
+    let went_back = revision < Some(earlier.revision);
     if !is_larger || !is_there || (cached.iter().any(is_same) && !went_back) {
         return None;
     }

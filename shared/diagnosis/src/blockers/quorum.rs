@@ -5,7 +5,7 @@
 use base::shell::quote;
 
 use super::{Candidate, Check};
-use crate::model::{ProcessState, Refusal, RefusalId, Remedy, Version};
+use crate::model::{ProcessState, Refusal, RefusalId, Remedy, Version, Via};
 use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use crate::view::{ClusterView, MemberView, labels, quorum_size};
 
@@ -40,6 +40,20 @@ impl ClusterView<'_> {
         self.voters().filter(|m| !m.has_lost_its_data()).count() >= self.quorum.quorum
     }
 
+    /// A recovery needs the nodes themselves, because the API server is down without a quorum.
+    fn recover_command(&self) -> String {
+        let command = "kubectl etcd-replace recover --dry-run";
+        let mut flags = self.observation.access.flags.iter();
+        match self.observation.access.via {
+            Via::Ssh | Via::Docker => self.commands().ours(command),
+            Via::Local if self.quorum.voters == 1 => self.commands().ours(command),
+            _ if flags.any(|flag| flag.starts_with("--docker-host")) => {
+                self.commands().ours(command)
+            }
+            _ => self.commands().over_ssh(command),
+        }
+    }
+
     /// The least invasive way back to a quorum.
     pub(crate) fn quorum_remedy(&self) -> Remedy {
         let run = self.commands();
@@ -47,14 +61,14 @@ impl ClusterView<'_> {
             self.voters().partition(|m| m.has_lost_its_data());
         if !self.can_regain_quorum() {
             let text = format!(
-                "The cluster must be restored from a snapshot, because the data of {} is damaged \
-                 or gone. Do not restart a running member, and keep every data directory. A \
-                 restore can lose recent writes: read the steps first.",
+                "The cluster must be recovered, because the data of {} is damaged or gone. Do not \
+                 restart a running member, and keep every data directory. The dry run reads all \
+                 members' files and shows whether any write would be lost.",
                 labels(damaged)
             );
             let running = intact.iter().filter(|m| m.is_own);
             let mut commands: Vec<_> = running.flat_map(|m| run.backup(m.seen)).collect();
-            commands.push("kubectl etcd-health explain quorum-lost".to_owned());
+            commands.push(self.recover_command());
             return Remedy { text, commands };
         }
         let down = intact
@@ -83,12 +97,22 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
+        let present = self
+            .voters()
+            .filter(|m| !m.has_lost_its_data() && (m.is_own || m.seen.process.is_some()));
+        let recover = (present.count() < self.quorum.quorum).then(|| self.recover_command());
+        if recover.is_some() {
+            text += " If they cannot be brought back, recover the cluster.";
+        }
         let starts = down.filter_map(|member| match member.process_state() {
             ProcessState::Paused => run.unpause_command(member.seen.process.as_ref()?),
             ProcessState::Exited => run.start_command(member.seen.process.as_ref()?),
             _ => None,
         });
-        let commands = starts.chain([run.health_command()]).collect();
+        let commands = starts
+            .chain([run.health_command()])
+            .chain(recover)
+            .collect();
         Remedy { text, commands }
     }
 }
@@ -118,11 +142,7 @@ fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         text += " Starting the new member may also restore the quorum: on its node, move the old \
                  container or manifest aside and run `rescue-after.sh` from the journal.";
     }
-    let mut refusal = Refusal::new(id, id.title(), text).with(commands);
-    if !view.can_regain_quorum() {
-        refusal.steps = RESTORE_STEPS.iter().map(ToString::to_string).collect();
-    }
-    Some(refusal)
+    Some(Refusal::new(id, id.title(), text).with(commands))
 }
 
 fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -133,10 +153,9 @@ fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::SingleMember;
-    let remedy = "Repair the member in place, or restore it from a snapshot with `etcdutl \
-                  snapshot restore`.";
+    let remedy = "Repair the member in place, or recover it from its log or a snapshot.";
     let is_alone = candidate.view.quorum.voters == 1 && candidate.other_voters().count() == 0;
-    is_alone.then(|| Refusal::new(id, id.title(), remedy))
+    is_alone.then(|| Refusal::new(id, id.title(), remedy).with([candidate.view.recover_command()]))
 }
 
 /// The target is stopped while it is still listed, so the survivors must be a quorum of all voters.

@@ -236,6 +236,30 @@ refusals! {
     TooLate "too-late":
         "the replacement can no longer be rolled back",
         "etcd never accepts the id of a removed member again. Resume the replacement instead.";
+    HasQuorum "has-quorum":
+        "a recovery was requested although the cluster has a quorum",
+        "A recovery stops every member. A replacement repairs the cluster while it keeps running.";
+    MembersIntact "members-intact":
+        "enough members for a quorum have intact data",
+        "Starting or reconnecting them restores the quorum and loses nothing.";
+    OldMajorityMayLive "old-majority-may-live":
+        "the members that cannot be reached could form a quorum",
+        "Two clusters would accept writes at the same time.";
+    ClustersDiffer "clusters-differ":
+        "the members' files or the snapshot belong to different clusters",
+        "Their terms and indexes cannot be compared, so the wrong data could be restored.";
+    NoSource "no-source":
+        "no database or log can be trusted as the source of a recovery",
+        "The new cluster would start with damaged or incomplete data.";
+    NewerDataExists "newer-data-exists":
+        "a member has newer data than the source of the recovery",
+        "Acknowledged writes could be lost.";
+    NoRestoreTool "no-restore-tool":
+        "the node has no suitable etcd or etcdutl binary",
+        "The recovery would fail after it has stopped the members. Without a revision bump, clients would keep stale caches.";
+    CannotRecoverHere "cannot-recover-here":
+        "recovery does not support this member's setup",
+        "The recovery could fail after it has stopped the members.";
     Unfinished "unfinished":
         "cleanup was requested during an unfinished replacement",
         "The old data may still be needed.";

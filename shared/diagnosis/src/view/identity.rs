@@ -2,14 +2,14 @@
 
 //! Which member and which cluster a process belongs to.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::health::is_split_off;
 use super::{ClusterView, MemberView, cluster_id, parse_initial_cluster};
 use crate::model::{EtcdConfig, ListedMember, ProcessObservation};
 
 /// The name and URLs under which a member will be added again.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     pub name: String,
     pub peer_urls: Vec<String>,
@@ -123,6 +123,10 @@ impl<'a> ClusterView<'a> {
     /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn lone_founder(&self) -> Option<&MemberView<'a>> {
+        // A recovery also starts with one member, but never with empty data.
+        if self.revision() >= Some(crate::recovery::REVISION_BUMP) {
+            return None;
+        }
         let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;
         (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
     }

@@ -350,12 +350,21 @@ fn unlisted(
     if view.quorum.voters == 0 || process.state != ProcessState::Running {
         return None;
     }
+    let revisions = view
+        .revision()
+        .zip(member.revision().filter(|revision| *revision > 0));
+    let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
+        UNLISTED.finding(member.subject(), "it serves much older data, as a member from before a recovery does")
+.rated(Severity::Critical)
+.remedied("Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.")
+    } else {
+        UNLISTED.finding(
+            member.subject(),
+            "it is a left-over of a removed member, or belongs to another cluster",
+        )
+    };
     Some(
-        UNLISTED
-            .finding(
-                member.subject(),
-                "it is a left-over of a removed member, or belongs to another cluster",
-            )
+        finding
             .shown_by(source(process), state_text(process))
             .with_command(view.commands().inspect_command(process)),
     )

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::ClusterId;
+
+/// A member and what was found in its files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Candidate {
+    pub name: String,
+    pub role: Role,
+    pub presence: Presence,
+    /// The cluster that its log belongs to.
+    pub cluster_id: Option<ClusterId>,
+    /// Its write-ahead log, unless that is missing or damaged.
+    pub log: Option<Log>,
+    /// Its database, unless that is missing or damaged.
+    pub database: Option<Database>,
+    /// What the running process reports. It can be ahead of the files.
+    pub live: Option<Database>,
+    /// Whether etcd can start from these files as this member.
+    pub is_intact: bool,
+    pub problems: Vec<String>,
+}
+
+/// A member's part in the old cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    #[default]
+    Voter,
+    Learner,
+    /// The configuration names it, but the newest member list does not.
+    Removed,
+}
+
+/// Whether a member's node was reached, and what etcd is doing there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Presence {
+    Running,
+    /// Stopped, paused or crashing.
+    Down,
+    /// It may be running.
+    #[default]
+    Unreachable,
+    /// Unreachable, and the user has stated that it will never start again.
+    Destroyed,
+}
+
+impl Presence {
+    /// Whether its files can be read and its process can be stopped.
+    pub fn is_reached(self) -> bool {
+        matches!(self, Self::Running | Self::Down)
+    }
+}
+
+/// Ordered as in a raft election: by term, then by index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct LogPosition {
+    pub term: u64,
+    pub index: u64,
+}
+
+/// A write-ahead log that can be replayed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Log {
+    pub end: LogPosition,
+    /// The last entry that the member knew to be committed.
+    pub commit: u64,
+    /// A replay needs a database that has applied at least this entry. `None` if etcd cannot open
+    /// the log at any point, because the raft snapshots are missing.
+    pub replayable_from: Option<u64>,
+    /// Whether it can be replayed into an empty database.
+    pub has_full_history: bool,
+    /// Whether it holds everything that this member ever confirmed to a leader.
+    pub is_complete: bool,
+}
+
+/// How far a database has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Database {
+    pub applied_index: u64,
+    pub revision: i64,
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The decisions behind `recover`: which data to restore, what that may lose, and when to refuse.
+
+mod candidate;
+mod decision;
+#[cfg(test)]
+mod tests;
+
+pub use candidate::{Candidate, Database, Log, LogPosition, Presence, Role};
+pub use decision::{BaseData, Evidence, Loss, Source, Uncertainty};
+
+use crate::model::{Observation, ProcessObservation};
+use crate::rules::Commands;
+use crate::view::followed_leader;
+
+/// The bump that etcd's documentation suggests: a week at 1500 writes a second.
+pub const REVISION_BUMP: i64 = 1_000_000_000;
+
+/// Whether a cluster at revision `new` is the recovered successor of one at revision `old` that
+/// shares an address with it. The margin allows for writes that the old one has accepted since.
+pub fn supersedes(new: i64, old: i64) -> bool {
+    new >= REVISION_BUMP && new.saturating_sub(old) > REVISION_BUMP / 2
+}
+
+/// Whether a quorum is known to exist, even one that is too slow to confirm a read.
+pub fn has_quorum(observation: &Observation) -> bool {
+    observation.has_current_list() || followed_leader(observation).is_some()
+}
+
+/// The command that brings a stopped or paused member back.
+pub fn start_command(observation: &Observation, process: &ProcessObservation) -> Option<String> {
+    match process.state {
+        crate::model::ProcessState::Paused => Commands(observation).unpause_command(process),
+        _ => Commands(observation).start_command(process),
+    }
+}
