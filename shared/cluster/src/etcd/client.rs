@@ -253,6 +253,22 @@ impl EtcdClient {
         })
     }
 
+    /// KV.Compact. Returns when the old revisions have left the database.
+    pub async fn compact(&self, revision: i64) -> Result<(), EtcdError> {
+        let request = wire::CompactionRequest {
+            revision,
+            physical: true,
+        };
+        self.unary("/etcdserverpb.KV/Compact", "compact", request)
+            .await
+    }
+
+    /// Maintenance.Defragment of this member.
+    pub async fn defragment(&self) -> Result<(), EtcdError> {
+        self.unary("/etcdserverpb.Maintenance/Defragment", "defragment", ())
+            .await
+    }
+
     /// Maintenance.MoveLeader; ask the leader.
     pub async fn move_leader(&self, target: MemberId) -> Result<(), EtcdError> {
         let request = wire::MoveLeaderRequest {

@@ -18,6 +18,8 @@ pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata,
 #[cfg(target_os = "linux")]
 pub use local::LocalMachine;
 use node_helper::HelperSource;
+use node_helper::frames::GREETING;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
 /// This machine, if it runs Linux and can therefore be an etcd node.
 pub(crate) fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
@@ -28,4 +30,24 @@ pub(crate) fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
         let _ = helper;
         None
     }
+}
+
+/// The machine behind the standard streams of a node helper that was started as `agent`.
+pub async fn over_agent(
+    name: String,
+    mut stdout: impl AsyncRead + Send + Unpin + 'static,
+    stdin: impl AsyncWrite + Send + Unpin + 'static,
+) -> std::io::Result<Arc<dyn Machine>> {
+    let mut greeting = [0; GREETING.len()];
+    stdout.read_exact(&mut greeting).await?;
+    if greeting != GREETING.as_bytes() {
+        return Err(std::io::Error::other(
+            "the node helper is of another version",
+        ));
+    }
+    Ok(Arc::new(remote::RemoteMachine {
+        name,
+        agent: agent::Agent::new(stdout, stdin),
+        _ssh: None,
+    }))
 }

@@ -20,7 +20,7 @@ pub(super) struct RemoteMachine {
     pub name: String,
     pub agent: Agent,
     /// Killed on drop, which ends the agent.
-    pub _ssh: Child,
+    pub _ssh: Option<Child>,
 }
 
 impl RemoteMachine {

@@ -37,7 +37,7 @@ async fn remote() -> RemoteMachine {
     RemoteMachine {
         name: "the agent".to_owned(),
         agent: Agent::new(stdout, child.stdin.take().unwrap()),
-        _ssh: child,
+        _ssh: Some(child),
     }
 }
 
@@ -131,7 +131,7 @@ async fn a_lost_connection_fails_every_call_and_keeps_the_database_locked() {
         .await
         .unwrap();
     let candidates = machine.process_ids(&[HELPER_NAME]).await.unwrap();
-    machine._ssh.kill().await.unwrap();
+    machine._ssh.as_mut().unwrap().kill().await.unwrap();
     let error = machine.metadata("/").await.unwrap_err();
     let is_locked = file.as_file().try_lock().is_err();
 

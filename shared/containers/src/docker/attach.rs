@@ -41,6 +41,21 @@ impl Engine {
 }
 
 impl Attached {
+    /// Its stdout and stdin as streams that can be used at the same time. stderr is discarded.
+    pub fn into_streams(self) -> (tokio::io::DuplexStream, Pin<Box<dyn AsyncWrite + Send>>) {
+        let (stdout, mut writer) = tokio::io::duplex(256 << 10);
+        let mut output = self.output;
+        tokio::spawn(async move {
+            while let Some(Ok(part)) = output.next().await {
+                let is_stderr = matches!(part, LogOutput::StdErr { .. });
+                if !is_stderr && writer.write_all(&part.into_bytes()).await.is_err() {
+                    break;
+                }
+            }
+        });
+        (stdout, self.input)
+    }
+
     /// Writes to its stdin.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), EngineError> {
         let work = async {

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
+use cluster::machine::Machine;
 use serde::{Deserialize, Serialize};
 
 use super::NodeError;
@@ -74,6 +77,16 @@ pub trait MemberManager {
 
     /// Removes one of them for good.
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError>;
+
+    /// For a member in a plain container: a container with the same image and data, but no network.
+    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+        Ok(None)
+    }
+
+    /// For a member in a pod: the image that contains etcd.
+    async fn pod_image(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
 
     /// What an operator would type for a step.
     fn commands(&self, step: NodeStep<'_>) -> Vec<String>;

@@ -170,3 +170,12 @@ pub struct TxnResponse {
     #[prost(bool, tag = "2")]
     pub succeeded: bool,
 }
+
+/// KV.Compact.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CompactionRequest {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    #[prost(bool, tag = "2")]
+    pub physical: bool,
+}

@@ -107,7 +107,7 @@ async fn attempt(
     Ok(RemoteMachine {
         name: destination.to_string(),
         agent: Agent::new(shell.stdout, shell.stdin),
-        _ssh: ssh,
+        _ssh: Some(ssh),
     })
 }
 

@@ -23,6 +23,7 @@ mod same;
 mod serve;
 mod space;
 mod stat;
+mod transfer;
 mod tree;
 mod version;
 mod wait;
@@ -66,6 +67,8 @@ pub fn run(words: Words) -> i32 {
         b"serve" => serve::run(),
         b"wait" => wait::run(),
         b"agent" => agent::run(),
+        b"append" => machine::run(words, transfer::append),
+        b"data-end" => machine::run(words, transfer::data_end),
         b"buffer" => machine::run(words, machine::buffer),
         b"cat" => machine::run(words, machine::cat),
         b"detach" => machine::run(words, machine::detach),

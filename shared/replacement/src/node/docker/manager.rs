@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
+use cluster::machine::Machine;
 use containers::docker::{EngineError, ListFilter};
 use containers::inspect::Source;
 use diagnosis::model::ProcessState;
@@ -319,6 +321,13 @@ impl MemberManager for DockerNode {
                     None => Ok(()),
                 }
             }
+        }
+    }
+
+    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+        match self.runner(&self.template().await?).await? {
+            Some(runner) => runner.machine().await.map(Some),
+            None => Ok(None),
         }
     }
 

@@ -262,6 +262,13 @@ impl MemberManager for StaticPodNode {
         data::remove_aside(self.runner.as_ref(), &leftover.inner_path).await
     }
 
+    async fn pod_image(&self) -> Result<Option<String>, NodeError> {
+        let manifests = self.manifests().await?;
+        Ok(manifests
+            .template()
+            .and_then(|manifest| manifest.image().map(str::to_owned)))
+    }
+
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         script::commands(&self.node, step)
     }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::machine::{self, Machine};
 use containers::docker::{Engine, EngineError};
 use node_helper::Outcome;
 use serde_json::{Value, json};
@@ -136,9 +138,19 @@ enum Life {
 }
 
 impl DockerRunner<'_> {
+    /// A helper container as a machine. It ends with the connection, and so does all that runs in it.
+    pub async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
+        let (stdout, stdin) = self.begin("agent").await?.attached.into_streams();
+        let connect = machine::over_agent(self.engine.host().to_owned(), stdout, stdin);
+        let connected = tokio::time::timeout(DEADLINE, connect).await;
+        connected
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| self.unexpected(error))
+    }
+
     /// Makes sure that the next request finds its container ready.
     pub async fn get_ready(&self) -> Result<(), NodeError> {
-        let session = self.begin().await?;
+        let session = self.begin("serve").await?;
         self.sessions.put(session).await;
         Ok(())
     }
@@ -171,7 +183,7 @@ impl DockerRunner<'_> {
             .ok_or_else(|| self.unexpected("its paths are too long for the helper program"))?;
         let mut session = match self.sessions.take(serves).await {
             Some(session) => session,
-            None => self.begin().await?,
+            None => self.begin("serve").await?,
         };
         let answer = tokio::time::timeout(DEADLINE, session.ask(&request)).await;
         let no_answer = match answer {
@@ -206,10 +218,10 @@ impl DockerRunner<'_> {
     }
 
     /// Makes and starts a container that serves.
-    async fn begin(&self) -> Result<Session, NodeError> {
+    async fn begin(&self, command: &str) -> Result<Session, NodeError> {
         let name = names::helper(self.container);
         live::note(self.engine, &name);
-        let created = self.create(&name, &["serve"], Life::Ours).await;
+        let created = self.create(&name, &[command], Life::Ours).await;
         live::answered(&name);
         let begun = async {
             let id = created?;
