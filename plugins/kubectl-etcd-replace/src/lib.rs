@@ -11,6 +11,7 @@ mod finish;
 mod interrupt;
 mod overrides;
 mod plain;
+mod recovery_text;
 mod rehearsal;
 mod show;
 

@@ -72,7 +72,7 @@ pub fn runs(runs: &[Run]) -> String {
             .map(|at| format!(", begun {}", human_time(at)))
             .unwrap_or_default();
         let step = run
-            .step
+            .step_name()
             .map(|step| format!(", step {step}"))
             .unwrap_or_default();
         let outcome = run

@@ -12,6 +12,7 @@ use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::DockerHostArg;
 use containers::docker::Engine;
+use recovery::{Choices, Recovery};
 use replacement::plan::plan;
 use replacement::rehearse::{
     Folder, Likeness, Rehearsal, Report, Wishes, leftovers, new_id, remove as remove_all,
@@ -22,6 +23,7 @@ use replacement::session::Opened;
 use replacement::steps::StepFailure;
 
 use crate::exit;
+use crate::recovery_text;
 use crate::show::{self, Format};
 
 /// Where a rehearsal is held and how it is shown.
@@ -34,6 +36,8 @@ pub struct Stage {
     pub root: PathBuf,
     /// Keep the cluster.
     pub keep: bool,
+    /// The restore tool for `--lost-quorum`.
+    pub etcdutl: Option<PathBuf>,
     /// How the result is shown.
     pub output: Format,
     /// The terminal.
@@ -91,7 +95,7 @@ pub async fn hold(stage: &Stage, like: Likeness, wishes: Wishes) -> Result<u8, S
 enum Act {
     /// To its end.
     Played(Box<Report>),
-    /// It ended before, and said why.
+    /// It has already printed its result.
     Ended(u8),
 }
 
@@ -104,7 +108,11 @@ async fn act(
 ) -> Result<Act, ShownError> {
     let printer = stage.printer;
     let on = (&stage.engine, stage.address.clone());
+    let lost_quorum = wishes.lost_quorum;
     let rehearsal = Rehearsal::prepare(folder, id, on, like, wishes, printer).await?;
+    if lost_quorum {
+        return Box::pin(recover(stage, &rehearsal)).await.map(Act::Ended);
+    }
     let began = Instant::now();
     let session = match rehearsal.open().await? {
         Opened::Ready(session) => session,
@@ -141,6 +149,32 @@ async fn act(
         ))),
         Err(ended) => failed(printer, ended),
     }
+}
+
+async fn recover(stage: &Stage, rehearsal: &Rehearsal) -> Result<u8, ShownError> {
+    let (printer, (options, settings)) = (stage.printer, rehearsal.access());
+    let choices = Choices {
+        etcdutl: stage.etcdutl.clone(),
+        ..Choices::default()
+    };
+    let mut recovery = Recovery::new(choices, options, settings, printer).await?;
+    let plan = recovery.plan().await?;
+    if stage.output == Format::Text {
+        printer.text(&recovery_text::plan(&plan, printer));
+    }
+    let report = match recovery.execute(&plan).await {
+        Ok(report) => report,
+        Err(failure) => return Ok(recovery_text::failure(failure, printer)),
+    };
+    let keys = rehearsal.verify_writes().await?;
+    match stage.output {
+        Format::Text => printer.text(&format!(
+            "{}\n\nAll {keys} acknowledged keys were found in the recovered cluster.",
+            recovery_text::summary(&report)
+        )),
+        format => show::data(printer, format, &report)?,
+    }
+    Ok(exit::DONE)
 }
 
 fn failed(printer: Printer, ended: Ended) -> Result<Act, ShownError> {

@@ -165,7 +165,7 @@ pub fn runs_text(runs: &[Run], printer: Printer) -> String {
             run.member.clone(),
             run.cluster.clone(),
             run.begun_at.map(human_time).unwrap_or_default(),
-            run.step.map(|step| step.to_string()).unwrap_or_default(),
+            run.step_name().unwrap_or_default(),
             run.outcome
                 .map_or_else(|| "unfinished".to_owned(), |outcome| outcome.to_string()),
         ]);

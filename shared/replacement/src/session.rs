@@ -514,7 +514,7 @@ fn facts_of(unfinished: Option<&Run>, state: &ReplacementState, now: Timestamp) 
 }
 
 /// Tells this process from every other one, on this machine or another.
-fn new_token() -> String {
+pub fn new_token() -> String {
     // The standard library seeds it from the system's randomness.
     format!("{:016x}", RandomState::new().build_hasher().finish())
 }
@@ -535,7 +535,7 @@ fn new_run(member: &str, now: Timestamp) -> String {
 }
 
 /// `user@machine`.
-fn who() -> String {
+pub fn who() -> String {
     format!("{}@{}", user_name(), machine_name())
 }
 

@@ -45,7 +45,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
             return Ok(exit::REFUSED);
         }
     };
-    if let Some(refusal) = not_yet(&session) {
+    if let Some(refusal) = during_recovery(&session)?.or_else(|| not_yet(&session)) {
         show::refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
@@ -103,6 +103,24 @@ fn elsewhere(session: &Session) -> Result<Option<String>, ShownError> {
     let of_member = |run: &Run| run.member == session.state.target.name;
     let mut runs = runs.into_iter().filter(of_member);
     Ok(runs.find_map(|run| run.aside_dir))
+}
+
+/// A member that has already rejoined is unlocked while the others still wait for their turn.
+fn during_recovery(session: &Session) -> Result<Option<Refusal>, ShownError> {
+    let set_aside = &session.state.node.data.set_aside;
+    let run = load_all(&session.options.runs()?)?.into_iter().find(|run| {
+        run.is_unfinished()
+            && recovery::is_recovery(run)
+            && set_aside.iter().any(|path| path.ends_with(&run.stamp))
+    });
+    Ok(run.map(|run| {
+        Refusal::new(
+            RefusalId::Unfinished,
+            "the recovery of this cluster is not finished",
+            "resume it first",
+        )
+        .with([format!("kubectl etcd-replace resume {}", run.run)])
+    }))
 }
 
 /// While anything is unfinished or not well, what was set aside may still be needed.

@@ -6,6 +6,7 @@ mod cleanup;
 mod history;
 mod node;
 mod plan;
+mod recover;
 mod rehearse;
 mod resume;
 mod rollback;
@@ -27,6 +28,9 @@ pub enum Command {
     Node(node::NodeArgs),
     /// Show what would be done (the same as `node NAME --dry-run`)
     Plan(plan::PlanArgs),
+    /// Restore a cluster that has lost its quorum
+    #[command(mut_args(recover::without_node_flags))]
+    Recover(recover::RecoverArgs),
     /// Show unfinished replacements and who holds the cluster's lock
     Status(status::StatusArgs),
     /// Go on with an unfinished replacement
@@ -62,6 +66,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         let done = match command {
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
+            Command::Recover(args) => recover::run(&args, printer).await,
             Command::Status(args) => status::run(&args, printer).await,
             Command::Resume(args) => resume::run(&args, printer).await,
             Command::Rollback(args) => rollback::run(&args, printer).await,

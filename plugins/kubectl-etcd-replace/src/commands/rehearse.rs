@@ -43,6 +43,12 @@ pub struct RehearseArgs {
     /// Load this snapshot of a real cluster
     #[arg(long, value_name = "FILE", help_heading = "Rehearsal")]
     pub snapshot: Option<PathBuf>,
+    /// Corrupt enough members to lose the quorum, and rehearse `recover`
+    #[arg(long, conflicts_with_all = ["no_learner", "remove"], help_heading = "Rehearsal")]
+    pub lost_quorum: bool,
+    /// A Linux etcdutl binary (3.5.10 or later) on this machine, for an image that has none
+    #[arg(long, value_name = "FILE", requires = "lost_quorum", value_parser = super::recover::existing_file, help_heading = "Rehearsal")]
+    pub etcdutl: Option<PathBuf>,
     /// Keep the cluster at the end and say how to remove it
     #[arg(long, help_heading = "Rehearsal")]
     pub keep: bool,
@@ -102,6 +108,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         login,
         helper_binary: args.helper_binary.clone(),
         no_learner: args.no_learner,
+        lost_quorum: args.lost_quorum,
         wait: args.wait,
     };
     let stage = rehearsal::Stage {
@@ -109,6 +116,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         address,
         root,
         keep: args.keep,
+        etcdutl: args.etcdutl.clone(),
         output: args.output,
         printer,
     };

@@ -6,7 +6,7 @@ use cli::output::Printer;
 use replacement::plan::plan;
 use replacement::session::Opened;
 
-use super::unfinished;
+use super::{recover, unfinished};
 use crate::args::ReplaceArgs;
 use crate::exit;
 use crate::finish::{carry_out, refused};
@@ -25,6 +25,9 @@ Examples:
 pub struct ResumeArgs {
     /// The member; needed where several replacements are unfinished, or where it was begun on another machine
     pub name: Option<String>,
+    /// In a recovery, continue without this member, whose machine is gone for good (can be repeated)
+    #[arg(long, value_name = "NAME")]
+    pub destroyed: Vec<String>,
     /// The rest.
     #[command(flatten)]
     pub replace: ReplaceArgs,
@@ -33,6 +36,9 @@ pub struct ResumeArgs {
 /// Looks, skips what is done, goes on.
 pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> {
     let (name, replace) = unfinished::choose(args.name.as_deref(), &args.replace)?;
+    if let Some(run) = unfinished::recovery(&name, &args.destroyed)? {
+        return recover::resume(&run, &args.destroyed, &replace, printer).await;
+    }
     let session = match replace.open(&name, true, printer).await? {
         Opened::Ready(session) => session,
         Opened::Refused(refusal) => {

@@ -9,7 +9,7 @@ use replacement::session::Opened;
 use replacement::steps::StepId;
 use replacement::take_back::roll_back;
 
-use super::unfinished;
+use super::{recover, unfinished};
 use crate::args::ReplaceArgs;
 use crate::exit;
 use crate::finish::{Consent, ask, failed, say_resume, with_context};
@@ -26,6 +26,9 @@ Examples:
 pub struct RollbackArgs {
     /// The member; needed where several replacements are unfinished, or where it was begun on another machine
     pub name: Option<String>,
+    /// In a recovery, continue without this member, whose machine is gone for good (can be repeated)
+    #[arg(long, value_name = "NAME")]
+    pub destroyed: Vec<String>,
     /// Do not ask
     #[arg(long, short = 'y')]
     pub yes: bool,
@@ -37,6 +40,9 @@ pub struct RollbackArgs {
 /// As before, as far as that goes.
 pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError> {
     let (name, mut replace) = unfinished::choose(args.name.as_deref(), &args.replace)?;
+    if let Some(run) = unfinished::recovery(&name, &args.destroyed)? {
+        return recover::roll_back(&run, &args.destroyed, args.yes, &replace, printer).await;
+    }
     // Nothing is taken back from there, and the folder may be gone.
     replace.aside_dir = None;
     let session = match replace.open(&name, true, printer).await? {

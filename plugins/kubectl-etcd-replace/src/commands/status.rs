@@ -52,7 +52,10 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
         // Without a way to etcd this machine's own runs are still worth showing; a wrong flag is not.
-        Err(error) if args.access.any_given() => return Err(error),
+        // During a recovery, no member is expected to answer.
+        Err(error) if args.access.any_given() && !unfinished.iter().any(recovery::is_recovery) => {
+            return Err(error);
+        }
         Err(error) => (None, Some(error.message().to_owned())),
     };
     if args.output != Format::Text {

@@ -88,3 +88,14 @@ pub fn nothing(name: &str) -> ShownError {
     ShownError::usage(format!("no replacement of \"{name}\" is unfinished"))
         .hinted("begin one with `kubectl etcd-replace node NAME`")
 }
+
+/// The unfinished recovery that a name from [`choose`] means, if it is not a replacement.
+pub fn recovery(name: &str, destroyed: &[String]) -> Result<Option<Run>, ShownError> {
+    let mut runs = load_all(&runs_folder()?)?.into_iter();
+    match runs.find(|run| run.is_called(name) && recovery::is_recovery(run)) {
+        None if !destroyed.is_empty() => Err(ShownError::usage(
+            "`--destroyed` only applies to a recovery",
+        )),
+        run => Ok(run),
+    }
+}

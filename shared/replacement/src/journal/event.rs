@@ -125,6 +125,13 @@ pub enum Event {
         /// Whose.
         id: MemberId,
     },
+    /// A step of a recovery begins or is done.
+    Recovery {
+        /// Its name.
+        step: String,
+        /// False when it begins.
+        done: bool,
+    },
     /// The run ended.
     Finished {
         /// How.
@@ -138,6 +145,8 @@ pub enum Event {
 pub enum Outcome {
     /// Replaced and verified.
     Replaced,
+    /// A lost quorum was restored.
+    Recovered,
     /// Refused before anything that lasts; all is as before.
     Refused,
     /// Taken back; all is as before.
@@ -152,6 +161,7 @@ impl std::fmt::Display for Outcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
             Self::Replaced => "replaced",
+            Self::Recovered => "recovered",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::Withdrawn => "withdrawn",

@@ -215,6 +215,15 @@ impl Journal {
         definition_in(&self.folder)
     }
 
+    /// Writes a private file beside the journal, atomically and durably.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn keep_file(&self, name: &str, content: &[u8]) -> Result<(), JournalError> {
+        self.keep(name, content, private_file())?;
+        sync(&self.folder)
+    }
+
     fn keep(
         &self,
         name: &str,

@@ -51,6 +51,9 @@ pub struct Run {
     pub last_at: Option<Timestamp>,
     /// The last step that began.
     pub step: Option<StepId>,
+    /// The same for a recovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_step: Option<String>,
     /// The furthest step that ever began.
     pub furthest: Option<StepId>,
     /// How it ended; none while it is unfinished.
@@ -134,6 +137,7 @@ impl Run {
                     known.step = Some(*step);
                     known.furthest = known.furthest.max(Some(*step));
                 }
+                Event::Recovery { step, .. } => known.recovery_step = Some(step.clone()),
                 Event::Snapshot { path, .. } => known.snapshot = Some(PathBuf::from(path)),
                 Event::Saved { restart_policy, .. } => {
                     known.restart_policy = Some(restart_policy.clone());
@@ -173,6 +177,13 @@ impl Run {
     pub fn is_called(&self, name: &str) -> bool {
         let names = [&self.member, &self.named, &self.run];
         self.is_unfinished() && names.iter().any(|own| *own == name)
+    }
+
+    /// The last step that began, of a replacement or of a recovery.
+    pub fn step_name(&self) -> Option<String> {
+        self.step
+            .map(|step| step.to_string())
+            .or_else(|| self.recovery_step.clone())
     }
 
     /// Whether there is something to resume.

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use base::error::ShownError;
 use cluster::etcd::{EtcdClient, EtcdError, wire};
 
 /// So many keys make a bucket with branch pages, which the damage needs.
@@ -15,7 +20,7 @@ pub async fn fill(client: &EtcdClient) -> Result<(), EtcdError> {
     for batch in keys.chunks(BATCH) {
         let put = |number: &usize| wire::RequestOp {
             request: Some(wire::Operation::Put(wire::PutRequest {
-                key: format!("{PREFIX}{number:05}").into_bytes(),
+                key: key(*number),
                 value: vec![b'r'; VALUE_BYTES],
                 lease: 0,
             })),
@@ -27,4 +32,50 @@ pub async fn fill(client: &EtcdClient) -> Result<(), EtcdError> {
         client.txn(request).await?;
     }
     Ok(())
+}
+
+fn key(number: usize) -> Vec<u8> {
+    format!("{PREFIX}{number:05}").into_bytes()
+}
+
+/// Writes further keys until it is dropped, and records those that were acknowledged.
+pub async fn keep_writing(client: &EtcdClient, acknowledged: &mut Vec<Vec<u8>>) -> Infallible {
+    loop {
+        let key = key(KEYS + acknowledged.len());
+        if client
+            .put(wire::PutRequest {
+                key: key.clone(),
+                ..Default::default()
+            })
+            .await
+            .is_ok()
+        {
+            acknowledged.push(key);
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Checks that the keys of [`fill`] and [`keep_writing`] exist, and returns their number.
+pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usize, ShownError> {
+    let request = wire::RangeRequest {
+        key: PREFIX.into(),
+        range_end: format!("{PREFIX}~").into(),
+        keys_only: true,
+        ..Default::default()
+    };
+    let found: BTreeSet<_> = client
+        .range(request)
+        .await?
+        .kvs
+        .into_iter()
+        .map(|pair| pair.key)
+        .collect();
+    let expected = (0..KEYS).map(key).chain(acknowledged.iter().cloned());
+    match expected.filter(|key| !found.contains(key)).count() {
+        0 => Ok(KEYS + acknowledged.len()),
+        missing => Err(ShownError::failed(format!(
+            "the recovery lost {missing} of the acknowledged keys"
+        ))),
+    }
 }

@@ -35,6 +35,8 @@ pub struct Wishes {
     pub helper_binary: Option<PathBuf>,
     /// Add a voter even where a learner could be.
     pub no_learner: bool,
+    /// Break a majority of the members instead of one.
+    pub lost_quorum: bool,
     /// How long to wait for the new member to be in sync.
     pub wait: Duration,
 }
@@ -51,6 +53,8 @@ pub struct Rehearsal {
     settings: Settings,
     database_bytes: u64,
     preparation: Duration,
+    /// The keys that were written while the members were being broken.
+    acknowledged: Vec<Vec<u8>>,
 }
 
 impl Rehearsal {
@@ -77,6 +81,9 @@ impl Rehearsal {
             ));
             like.flags.clear();
         }
+        like.flags.retain(|(flag, _)| {
+            diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
+        });
         let begun = Instant::now();
         let members = like.members;
         printer.note(&format!(
@@ -94,20 +101,27 @@ impl Rehearsal {
         }
         cluster::start(engine, id, &image, &ports, &like.flags).await?;
         cluster::wait_healthy(engine, id, &settings, members).await?;
-        let target = names::member(id, like.target + 1);
-        let client = {
-            let cluster = Cluster::new(settings.clone());
-            let observation = cluster.observe_fully().await?;
-            let leader = observation
-                .members
-                .iter()
-                .find_map(|member| member.endpoint.clone())
-                .ok_or_else(|| ShownError::failed("the rehearsal's members are gone again"))?;
-            cluster.client(&leader).await?
-        };
+        let client = client(&settings).await?;
         fill::fill(&client).await?;
-        printer.note(&format!("breaking \"{target}\": {}", fault::WHAT));
-        let database_bytes = fault::break_member(engine, &target, folder.path()).await?;
+        let broken = if wishes.lost_quorum {
+            members.div_ceil(2)
+        } else {
+            1
+        };
+        let damage = async {
+            let mut database_bytes = 0;
+            for offset in 0..broken {
+                let target = names::member(id, (like.target + offset) % members + 1);
+                printer.note(&format!("breaking \"{target}\": {}", fault::WHAT));
+                database_bytes = fault::break_member(engine, &target, folder.path()).await?;
+            }
+            Ok::<_, RehearsalError>(database_bytes)
+        };
+        let mut acknowledged = Vec::new();
+        let database_bytes = tokio::select! {
+        bytes = damage => bytes?,
+        never = fill::keep_writing(&client, &mut acknowledged), if wishes.lost_quorum => match never {},
+        };
         Ok(Self {
             id: id.to_owned(),
             engine: engine.clone(),
@@ -119,6 +133,7 @@ impl Rehearsal {
             settings,
             database_bytes,
             preparation: begun.elapsed(),
+            acknowledged,
         })
     }
 
@@ -132,6 +147,12 @@ impl Rehearsal {
     /// # Errors
     /// It could not be looked at.
     pub async fn open(&self) -> Result<Opened, ShownError> {
+        let (options, settings) = self.access();
+        Session::open(options, settings, &self.member(), false).await
+    }
+
+    /// How a replacement or a recovery reaches this cluster, and where it keeps its files.
+    pub fn access(&self) -> (Options, Settings) {
         let options = Options {
             overridden: Vec::new(),
             also_remove: Vec::new(),
@@ -144,7 +165,15 @@ impl Rehearsal {
             access_flags: self.settings.flags.clone(),
             own_flags: Vec::new(),
         };
-        Session::open(options, self.settings.clone(), &self.member(), false).await
+        (options, self.settings.clone())
+    }
+
+    /// Looks for every key whose write was acknowledged, and returns their number.
+    ///
+    /// # Errors
+    /// One is missing, or the cluster does not answer.
+    pub async fn verify_writes(&self) -> Result<usize, ShownError> {
+        fill::verify(&client(&self.settings).await?, &self.acknowledged).await
     }
 
     /// What it showed, by the journal of its replacement; `took` is the whole replacement.
@@ -186,4 +215,13 @@ impl Rehearsal {
             kept: false,
         })
     }
+}
+
+async fn client(settings: &Settings) -> Result<::cluster::etcd::EtcdClient, ShownError> {
+    let cluster = Cluster::new(settings.clone());
+    let members = cluster.observe_fully().await?.members;
+    let endpoint = members.into_iter().find_map(|member| member.endpoint);
+    let endpoint =
+        endpoint.ok_or_else(|| ShownError::failed("the rehearsal's members have disappeared"))?;
+    Ok(cluster.client(&endpoint).await?)
 }

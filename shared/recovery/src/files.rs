@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Copies of the members' files and snapshots on this machine, and their checks.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use cli::system::{Lock, make_private_folder, private_file};
+use cluster::etcd::EtcdClient;
+use cluster::machine::Metadata;
+use diagnosis::recovery::Database;
+use etcd_files::{
+    CheckOptions, DbReport, FilesReport, Identity, InspectOptions, Verdict, WalReplay, segment_name,
+};
+use indicatif::ProgressBar;
+
+use crate::workspace::Workspace;
+
+const COPIES_PREFIX: &str = ".recover-copies-";
+
+/// A private directory that is removed on drop or, after a kill, by the next recovery.
+pub(crate) struct CopyDirectory {
+    pub path: PathBuf,
+    lock: Option<Lock>,
+}
+
+impl CopyDirectory {
+    pub fn create(parent: &Path, token: &str) -> Result<Self, ShownError> {
+        let lock = |directory: &Path, is_new| {
+            let path = directory.join("lock");
+            Lock::take(
+                &path,
+                &private_file().write(true).create(is_new).open(&path)?,
+            )
+        };
+        for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+            let is_ours = entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(COPIES_PREFIX);
+            if is_ours && matches!(lock(&entry.path(), false), Ok(Some(_))) {
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
+        let path = parent.join(format!("{COPIES_PREFIX}{token}"));
+        let lock = make_private_folder(&path).and_then(|()| lock(&path, true));
+        Ok(Self {
+            lock: lock.map_err(local_error(&path))?,
+            path,
+        })
+    }
+}
+
+impl Drop for CopyDirectory {
+    fn drop(&mut self) {
+        self.lock = None;
+        let _ = fs::remove_dir_all(&self.path);
+    }
+}
+
+/// A file on a node, by its path below `member/`.
+pub(crate) type Listing = BTreeMap<String, (String, Metadata)>;
+
+/// The checked copy of one member's files.
+#[derive(Default)]
+pub(crate) struct MemberFiles {
+    pub directory: PathBuf,
+    pub listing: Listing,
+    /// Whether etcd wrote to the database while it was copied.
+    pub is_changing: bool,
+    pub read_errors: Vec<String>,
+    pub report: Option<FilesReport>,
+    pub replay: Option<WalReplay>,
+}
+
+/// The files that etcd reads when it starts.
+pub(crate) async fn list(workspace: &Workspace) -> Result<Listing, ShownError> {
+    let places = &workspace.places;
+    let mut listing = Listing::new();
+    for (kind, directory) in [
+        ("snap", format!("{}/snap", places.member())),
+        ("wal", places.wal()),
+    ] {
+        for (name, metadata) in workspace.files(&directory).await? {
+            let is_plain = name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
+            let is_snapshot = name.ends_with(".snap") || name.ends_with(".snap.db");
+            if is_plain && (name == "db" || is_snapshot || segment_name(&name).is_some()) {
+                listing.insert(
+                    format!("{kind}/{name}"),
+                    (format!("{directory}/{name}"), metadata),
+                );
+            }
+        }
+    }
+    Ok(listing)
+}
+
+impl MemberFiles {
+    /// Copies the files that have changed since the last call, and checks the copy.
+    pub async fn refresh(
+        &mut self,
+        workspace: &Workspace,
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        let listing = list(workspace).await?;
+        if listing == self.listing {
+            return Ok(());
+        }
+        for directory in ["snap", "wal"].map(|name| self.directory.join(name)) {
+            make_private_folder(&directory).map_err(local_error(&directory))?;
+        }
+        let mut previous = std::mem::take(&mut self.listing);
+        self.read_errors.clear();
+        for (name, file) in listing {
+            let copy = self.directory.join(&name);
+            if previous.remove(&name).as_ref() != Some(&file)
+                && let Err(error) = workspace
+                    .download(&file.0, file.1.size_bytes, &copy, progress)
+                    .await?
+            {
+                self.read_errors
+                    .push(format!("cannot read {name}: {error}"));
+                previous.insert(name, file);
+            } else {
+                self.listing.insert(name, file);
+            }
+        }
+        for outdated in previous.keys().map(|name| self.directory.join(name)) {
+            fs::remove_file(&outdated).map_err(local_error(&outdated))?;
+        }
+        let now = workspace.metadata(&workspace.places.database()).await?;
+        self.is_changing = self
+            .listing
+            .get("snap/db")
+            .is_some_and(|file| Some(file.1) != now);
+        let directory = self.directory.clone();
+        (self.report, self.replay) = blocking(move || {
+            let report = etcd_files::inspect(&directory, &InspectOptions::default(), &|_| {})?;
+            let replay = match &report.wal {
+                Some(wal) => WalReplay::read(&directory.join("wal"), wal, &report.raft_snapshots),
+                None => Ok(None),
+            };
+            Ok((Some(report), replay.map_err(local_error(&directory))?))
+        })
+        .await?;
+        Ok(())
+    }
+
+    /// Makes the next refresh copy the end of the log, which a coarse timestamp may show as unchanged.
+    pub fn forget_last_segment(&mut self) {
+        self.listing.pop_last();
+    }
+
+    /// The check of the database, whether that is sound or not.
+    pub fn database(&self) -> Option<&DbReport> {
+        self.report.as_ref()?.database.as_ref()
+    }
+}
+
+pub(crate) fn identity(report: &DbReport) -> Option<&Identity> {
+    Some(&report.state.as_ref()?.identity)
+}
+
+pub(crate) fn revision(report: &DbReport) -> Option<i64> {
+    Some(report.state.as_ref()?.content.as_ref()?.current_revision)
+}
+
+/// How far a database has come, if it is sound.
+pub(crate) fn sound(report: &DbReport) -> Option<Database> {
+    let database = Database {
+        applied_index: identity(report)?.consistent_index.unwrap_or(0),
+        revision: revision(report)?,
+    };
+    let has_valid_checksum = report.trailer.as_ref().is_none_or(|sum| sum.matches());
+    (report.verdict <= Verdict::Warning && has_valid_checksum).then_some(database)
+}
+
+pub(crate) async fn check_database(path: &Path, printer: Printer) -> Result<DbReport, ShownError> {
+    let _progress = printer.progress("checking the snapshot", None);
+    let path = path.to_owned();
+    blocking(move || {
+        Ok(etcd_files::check_file(
+            &path,
+            CheckOptions::default(),
+            &|_| {},
+        )?)
+    })
+    .await
+}
+
+/// Streams a member's snapshot to `path`, which only ever holds a verified one.
+pub(crate) async fn save_snapshot(
+    client: &EtcdClient,
+    path: &Path,
+    printer: Printer,
+) -> Result<Database, ShownError> {
+    let partial = path.with_extension("db.part");
+    let file = private_file()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(&partial);
+    let mut file = file.map_err(local_error(&partial))?;
+    let mut stream = client
+        .with_timeout(Duration::from_secs(120))
+        .snapshot()
+        .await?;
+    let progress = printer.progress("saving a snapshot", Some(0));
+    while let Some((bytes, remaining)) = stream.next().await? {
+        file.write_all(&bytes).map_err(local_error(&partial))?;
+        progress.inc(bytes.len() as u64);
+        progress.set_length(progress.position() + remaining);
+    }
+    file.sync_all().map_err(local_error(&partial))?;
+    drop((file, progress));
+    let report = check_database(&partial, printer).await?;
+    let database = sound(&report)
+        .filter(|_| report.trailer.is_some())
+        .ok_or_else(|| {
+            ShownError::failed(format!("the snapshot \"{}\" is damaged", partial.display()))
+        })?;
+    fs::rename(&partial, path).map_err(local_error(path))?;
+    Ok(database)
+}
+
+pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
+    move |error| {
+        ShownError::failed(format!("cannot use \"{}\" on this machine", path.display()))
+            .caused_by(error)
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ShownError> + Send + 'static,
+) -> Result<T, ShownError> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result.map_err(|error| ShownError::failed("a file check was aborted").caused_by(error))?
+}

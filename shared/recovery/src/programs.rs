@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The etcd binaries that replay a log and restore a snapshot on a node.
+
+use std::io;
+use std::path::Path;
+
+use base::error::ShownError;
+use cluster::machine::{CommandOutput, HELPER_INPUT};
+use diagnosis::model::{Refusal, RefusalId, Version};
+use replacement::steps::StepFailure;
+
+use crate::member::Member;
+use crate::plan::refuse;
+use crate::record::Choices;
+use crate::workspace::{Workspace, in_time};
+
+const DIRECTORIES: [&str; 7] = [
+    "/usr/local/bin",
+    "/usr/bin",
+    "/opt/bin",
+    "/opt/bitnami/etcd/bin",
+    "/bin",
+    "/usr/sbin",
+    "",
+];
+/// etcd's release binaries are about 25 MB each.
+const MAX_BINARY_BYTES: u64 = 100 << 20;
+const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
+
+/// Finding the programs changes nothing on the node, so they are known to run before anything is stopped.
+#[derive(Default)]
+pub(crate) struct Programs {
+    pub etcd: Program,
+    pub restore: Program,
+}
+
+/// A program on the node, or one that is sent along and runs from memory.
+#[derive(Default)]
+pub(crate) struct Program {
+    path: String,
+    binary: Vec<u8>,
+}
+
+impl Program {
+    fn from_memory(binary: Vec<u8>) -> Self {
+        Self {
+            path: HELPER_INPUT.to_owned(),
+            binary,
+        }
+    }
+
+    fn from_file(path: &Path) -> Result<Self, ShownError> {
+        let binary = std::fs::metadata(path).and_then(|file| match file.len() {
+            1..=MAX_BINARY_BYTES => std::fs::read(path),
+            _ => Err(io::Error::other("it is empty or larger than 100 MiB")),
+        });
+        binary.map(Self::from_memory).map_err(|error| {
+            ShownError::usage(format!("cannot read the binary \"{}\"", path.display()))
+                .caused_by(error)
+        })
+    }
+
+    /// Runs it without a network and without etcd's environment variables. In a container, it
+    /// always runs in `/`. Dropping the call kills it.
+    pub async fn run(
+        &self,
+        workspace: &Workspace,
+        directory: &str,
+        arguments: &[&str],
+    ) -> io::Result<CommandOutput> {
+        let mut command = vec!["exec"];
+        if !workspace.is_container {
+            let script = r#"cd "$0" && exec unshare --net "$@""#;
+            command.extend(["/bin/sh", "-c", script, directory]);
+        }
+        command.push(&self.path);
+        command.extend(arguments);
+        workspace.machine.run_helper(&command, &self.binary).await
+    }
+
+    /// What it prints for `--help` or `--version`, or why it does not run.
+    async fn ask(&self, workspace: &Workspace, arguments: &[&str]) -> Result<String, ShownError> {
+        let output = in_time(self.run(workspace, "/", arguments)).await;
+        let output = output.map_err(|error| workspace.error("run a program", error))?;
+        Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+}
+
+impl Programs {
+    pub async fn find(member: &Member, choices: &Choices) -> Result<Self, StepFailure> {
+        let needs_replay = choices.snapshot.is_none() || choices.source.is_some();
+        Ok(Self {
+            restore: restore_tool(member, choices).await?,
+            etcd: match needs_replay {
+                true => server(member, choices).await?,
+                false => Program::default(),
+            },
+        })
+    }
+}
+
+async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, StepFailure> {
+    let (node, workspace) = member.reached()?;
+    for program in candidates(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
+        let help = program
+            .ask(workspace, &["snapshot", "restore", "--help"])
+            .await?;
+        if help.contains("--bump-revision") {
+            return Ok(program);
+        }
+    }
+    let place = &node.view.place;
+    let sentence = match &choices.etcdutl {
+        Some(path) => format!(
+            "\"{}\" does not run on the node of {}, or does not support `--bump-revision`",
+            path.display(),
+            member.name()
+        ),
+        None => format!("{place} has no etcdutl or etcdctl that supports `--bump-revision`"),
+    };
+    // The etcdutl of 3.5 also restores the snapshots of 3.4.
+    let version = node
+        .view
+        .etcd_version
+        .filter(|version| *version >= Version::new(3, 5, 10));
+    refuse(download(
+        sentence,
+        version.unwrap_or(Version::new(3, 5, 30)),
+        "etcdutl",
+        "--etcdutl",
+    ))
+}
+
+async fn server(member: &Member, choices: &Choices) -> Result<Program, StepFailure> {
+    let (node, workspace) = member.reached()?;
+    let Some(wanted) = node.view.etcd_version else {
+        return refuse(Refusal::new(
+            RefusalId::NoRestoreTool,
+            format!("the etcd version of {} is unknown", node.view.place),
+            "check that its image or binary is present on the node",
+        ));
+    };
+    for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
+        let text = program.ask(workspace, &["--version"]).await?;
+        let version = text
+            .lines()
+            .find_map(|line| line.strip_prefix("etcd Version:")?.parse().ok());
+        if version.map(Version::minor_pair) == Some(wanted.minor_pair()) {
+            return Ok(program);
+        }
+    }
+    let sentence = format!(
+        "no etcd {wanted} binary could be run on the node of {} to replay the log",
+        member.name()
+    );
+    refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
+}
+
+fn download(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
+    let release = format!("etcd-v{version}-linux-amd64");
+    let remedy = format!(
+        "download etcd's Linux release to this machine (arm64 for ARM nodes), then run this command again with `{flag} {release}/{program}`"
+    );
+    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with([format!(
+        "curl -fL https://github.com/etcd-io/etcd/releases/download/v{version}/{release}.tar.gz | tar xz"
+    )])
+}
+
+/// The file that the user gave, or else the programs in the member's image and on its node.
+async fn candidates(
+    member: &Member,
+    given: Option<&Path>,
+    names: &[&str],
+) -> Result<Vec<Program>, ShownError> {
+    if let Some(path) = given {
+        return Ok(vec![Program::from_file(path)?]);
+    }
+    let (node, workspace) = member.reached()?;
+    let mut programs = Vec::new();
+    if let Some(image) = node.manager.pod_image().await? {
+        let found = in_time(from_image(workspace, &image, names)).await;
+        programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
+    }
+    for name in names {
+        for path in DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
+            if workspace
+                .metadata(&path)
+                .await?
+                .is_some_and(|file| file.is_file())
+            {
+                programs.push(Program {
+                    path,
+                    binary: Vec::new(),
+                });
+            }
+        }
+    }
+    Ok(programs)
+}
+
+/// Reads the first of these programs out of a static pod's image, if containerd has that image.
+async fn from_image(
+    workspace: &Workspace,
+    image: &str,
+    names: &[&str],
+) -> io::Result<Option<Program>> {
+    let machine = &workspace.machine;
+    let ctr = async |words: [&str; 3]| {
+        machine
+            .run(&[["ctr", "--namespace=k8s.io", "images"], words].concat())
+            .await
+    };
+    machine.run(&["mkdir", "-p", IMAGE_MOUNT]).await?;
+    // A killed run may have left an image mounted.
+    ctr(["unmount", "--rm", IMAGE_MOUNT]).await?;
+    let mut program = None;
+    if ctr(["mount", image, IMAGE_MOUNT]).await?.code == Some(0) {
+        for name in names {
+            let path = format!("{IMAGE_MOUNT}/usr/local/bin/{name}");
+            if let Ok(binary) = machine.read_range(&path, 0, MAX_BINARY_BYTES).await {
+                program = Some(Program::from_memory(binary));
+                break;
+            }
+        }
+        ctr(["unmount", "--rm", IMAGE_MOUNT]).await?;
+    }
+    machine.run(&["rmdir", IMAGE_MOUNT]).await?;
+    Ok(program)
+}

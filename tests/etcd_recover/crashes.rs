@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! All members are killed at once, and two databases are corrupt.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use lab::{LabSpec, Leash, PATIENCE, Run, until};
+
+use crate::operator::{NO_LOSS, etcdutl, step};
+use crate::outage::Outage;
+use crate::writers::{Keys, missing};
+
+const ALL: &[usize] = &[0, 1, 2];
+
+#[test]
+fn etcd_3_4_is_refused_rolled_back_resumed_and_cleaned_up() {
+    let outage = Outage::new();
+    let (user, tool) = (&outage.user, etcdutl());
+    let recover = ["recover", "--yes", &tool];
+    user.expect(&recover, 3, "has-quorum");
+    let backup = outage.backup();
+    let keys = outage.crash(ALL);
+    user.expect(&recover, 3, "start etcd");
+
+    outage.corrupt(&[0, 2]);
+    let original = outage.checksums("member");
+    user.expect(&["recover", "--yes"], 3, "--etcdutl etcd-v3.5");
+    let from_backup = ["recover", "--yes", &tool, "--snapshot", &backup];
+    user.expect(&from_backup, 3, "newer-data-exists");
+    let bytes = fs::read(&backup).unwrap();
+    fs::write(&backup, &bytes[..bytes.len() / 2]).unwrap();
+    user.expect(&from_backup, 3, "snapshot-damaged");
+    user.expect(&["recover", &tool], 4, "log only");
+    assert_eq!(user.run_directory(), None);
+
+    user.kill_at(&recover, &step("choose", false));
+    user.expect(&["status"], 0, "-recovery-");
+    user.expect(&recover, 3, "another-replace");
+    user.expect(&["rollback", "--yes"], 0, "rolled back");
+    outage.assert_released(ALL);
+    assert_eq!(outage.checksums("member"), original);
+
+    user.kill_at(&recover, &step("restore", false));
+    // A reboot must not bring an old member back.
+    outage.lab.node(2).restart_engine().unwrap();
+    assert_eq!(outage.lab.container_state(2).unwrap().status, "exited");
+    user.kill_at(&["resume"], r#""event":"added""#);
+    user.expect(&["rollback", "--yes"], 3, "too-late");
+    let report = user.expect(&["resume"], 0, NO_LOSS).stdout;
+    outage.assert_recovered(ALL, &keys);
+    outage.lab.assert_consistent();
+    assert_eq!(
+        user.health()["healthy_members"].as_array().unwrap().len(),
+        3
+    );
+
+    let old = report
+        .split_whitespace()
+        .find(|word| word.starts_with("member.before-"))
+        .unwrap();
+    assert_eq!(outage.checksums(old), original);
+    user.expect(
+        &[
+            "cleanup",
+            &outage.name(1),
+            "--confirm",
+            &format!("/var/lib/etcd/{old}"),
+        ],
+        0,
+        "removed",
+    );
+    assert!(!outage.lab.node(1).data_dir().join(old).exists());
+}
+
+/// The members run again, so two of them crash-loop and the third waits for a quorum.
+#[test]
+fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
+    let outage = Outage::of(with_raft_snapshots("3.5.16"));
+    let keys = outage.crash(ALL);
+    outage.corrupt(&[0, 1]);
+    for node in outage.lab.members() {
+        node.start_etcd().unwrap();
+    }
+    until("the advice to recover", PATIENCE, || {
+        let remedy = outage.user.health()["findings"][0]["remedy"].to_string();
+        remedy
+            .contains("kubectl etcd-replace recover")
+            .then_some(())
+            .ok_or(remedy)
+    })
+    .unwrap();
+    let report = outage
+        .user
+        .expect(&["recover", "--yes", "-ojson"], 0, "recover-report")
+        .json();
+    assert_eq!(report["loss"]["kind"], "none");
+    outage.assert_recovered(ALL, &keys);
+    outage.lab.assert_consistent();
+    // This is what makes a client that cached the old state list it again.
+    let read = outage
+        .lab
+        .etcdctl(&["get", "x", &format!("--rev={}", report["revision"])])
+        .unwrap();
+    assert!(read.stderr.contains("compacted"), "{}", read.stderr);
+}
+
+fn with_raft_snapshots(release: &str) -> LabSpec {
+    let mut spec = LabSpec::named("recover").etcd(release).unwrap();
+    spec.etcd
+        .flags
+        .push(("snapshot-count".to_owned(), "100".to_owned()));
+    spec
+}
+
+/// The journal becomes unwritable just before the new cluster would start.
+pub fn rollback_after_the_swap() {
+    let outage = Outage::new();
+    outage.crash(ALL);
+    outage.corrupt(&[1, 2]);
+    let original = outage.checksums("member");
+    let mut child = outage
+        .user
+        .run_until(&["recover", "--yes", &etcdutl()], &step("swap", false));
+    let obstacle = outage
+        .user
+        .run_directory()
+        .unwrap()
+        .join(".recovery.json.new");
+    fs::create_dir(&obstacle).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(1));
+    fs::remove_dir(obstacle).unwrap();
+    assert_ne!(outage.checksums("member"), original);
+    outage.user.expect(&["rollback", "--yes"], 0, "rolled back");
+    assert_eq!(outage.checksums("member"), original);
+    outage.assert_released(ALL);
+}
+
+/// One recovery is killed at each mark in turn. Each `resume` has to reach the next mark.
+pub fn killed_at_every_step() {
+    let outage = Outage::new();
+    let keys = outage.crash(ALL);
+    outage.corrupt(&[1, 2]);
+    let steps = ["lock", "stop", "choose", "replay", "restore", "swap"];
+    let mut marks: Vec<_> = steps
+        .iter()
+        .flat_map(|name| [step(name, false), step(name, true)])
+        .collect();
+    marks.extend([
+        step("start", false),
+        step("start", true),
+        step("join", false),
+    ]);
+    let joins = ["lock", "add", "recreate", "wait", "verify"];
+    marks.extend(joins.map(|name| format!(r#""event":"step","step":"{name}""#)));
+    marks.extend([
+        r#""outcome":"replaced""#.to_owned(),
+        step("join", true),
+        step("unlock", false),
+    ]);
+    outage
+        .user
+        .kill_at(&["recover", "--yes", &etcdutl()], &marks[0]);
+    for mark in &marks[1..] {
+        println!("killing at {mark}");
+        outage.user.kill_at(&["resume"], mark);
+    }
+    outage.user.expect(&["resume"], 0, NO_LOSS);
+    outage.assert_recovered(ALL, &keys);
+    println!("recovered after {} kills", marks.len());
+}
+
+pub fn rounds_beside_a_plain_restore() {
+    let rounds = std::env::var("ETCD_RECOVER_ROUNDS").map_or(50, |count| count.parse().unwrap());
+    let (mut written, mut lossy_rounds, mut lost) = (0, 0, 0);
+    for round in 0..rounds {
+        let outage = Outage::of(with_raft_snapshots(if round < rounds / 2 {
+            "3.4.23"
+        } else {
+            "3.5.16"
+        }));
+        let keys = outage.crash(ALL);
+        outage.corrupt(&[(round + 1) % 3, (round + 2) % 3]);
+        let plain = lost_by_a_plain_restore(&outage, round % 3, &keys);
+        assert_eq!(outage.user.recover(&[])["loss"]["kind"], "none");
+        outage.assert_recovered(ALL, &keys);
+        written += keys.len();
+        lossy_rounds += usize::from(plain > 0);
+        lost += plain;
+        println!(
+            "after {} rounds and {written} writes: recover lost 0, a plain restore lost {lost} in {lossy_rounds} rounds",
+            round + 1
+        );
+    }
+}
+
+fn lost_by_a_plain_restore(outage: &Outage, survivor: usize, keys: &Keys) -> usize {
+    let (binaries, directory) = (outage.lab.binaries(), tempfile::tempdir().unwrap());
+    let etcdctl = || {
+        Run::new(&binaries.etcdctl)
+            .without_env("ETCDCTL_")
+            .dir(directory.path())
+    };
+    let database = outage.lab.node(survivor).data_dir().join("member/snap/db");
+    etcdctl()
+        .args(["snapshot", "restore", "--skip-hash-check"])
+        .arg(database)
+        .ok()
+        .unwrap();
+    let mut etcd = Command::new(&binaries.etcd);
+    etcd.args([
+        "--listen-client-urls=unix://c:0",
+        "--advertise-client-urls=unix://c:0",
+        "--listen-peer-urls=unix://p:0",
+        "--enable-grpc-gateway=false",
+    ]);
+    let _etcd = Leash::from(
+        etcd.current_dir(directory.path())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    missing(keys, etcdctl().arg("--endpoints=unix://c:0"))
+}

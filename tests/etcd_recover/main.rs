@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `kubectl etcd-replace recover` on real clusters with TLS and concurrent writers.
+//!
+//! A plain run covers the common cases. `ETCD_RECOVER_SCENARIOS` selects others by the start of
+//! their names, separated by commas, and `all` selects every one.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod crashes;
+mod operator;
+mod outage;
+mod scenarios;
+mod writers;
+
+use lab::Scenarios;
+
+/// The name, whether a plain run includes it, and the scenario.
+const SCENARIOS: &[(&str, bool, fn())] = &[
+    ("stale-leader", true, scenarios::stale_leader),
+    ("two-of-three", true, scenarios::two_of_three_gone_and_back),
+    ("nospace", false, scenarios::nospace_alarm),
+    ("three-of-five", false, scenarios::three_of_five_gone),
+    ("learner", false, scenarios::learner),
+    ("single-member", false, scenarios::single_member),
+    ("authentication", false, scenarios::authentication),
+    ("lost-midway", false, scenarios::machine_lost_midway),
+    ("ssh", false, scenarios::over_ssh),
+    ("rehearsal", false, scenarios::rehearsal),
+    ("undo-swap", false, crashes::rollback_after_the_swap),
+    ("kills", false, crashes::killed_at_every_step),
+    ("rounds", false, crashes::rounds_beside_a_plain_restore),
+];
+
+#[test]
+fn scenarios() {
+    let selection = std::env::var("ETCD_RECOVER_SCENARIOS");
+    let mut scenarios = Scenarios::default();
+    for (name, is_default, scenario) in SCENARIOS {
+        let is_selected = selection.as_ref().map_or(*is_default, |selection| {
+            selection
+                .split(',')
+                .any(|wanted| wanted == "all" || name.starts_with(wanted))
+        });
+        if is_selected {
+            scenarios.run(name, scenario);
+        }
+    }
+    scenarios.end();
+}

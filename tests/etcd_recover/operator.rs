@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A user's machine, on which the plugins run.
+
+use std::fs;
+use std::io::{Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use lab::setup::EtcdBinaries;
+use lab::{Leash, Output, PATIENCE, user_command};
+use serde_json::Value;
+
+pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
+pub const NO_LOSS: &str = "No acknowledged write is missing.";
+const TIMEOUTS: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=10s"];
+
+pub struct Operator {
+    pub home: tempfile::TempDir,
+    pub access: Vec<String>,
+    /// The directory of the `ssh` that knows the lab's nodes.
+    ssh: PathBuf,
+}
+
+impl Operator {
+    pub fn new(access: Vec<String>, ssh: PathBuf) -> Self {
+        Self {
+            home: tempfile::tempdir().unwrap(),
+            access,
+            ssh,
+        }
+    }
+
+    pub fn program(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+        let mut command = user_command(program, self.home.path());
+        command.env(
+            "PATH",
+            format!("{}:{}", self.ssh.display(), std::env::var("PATH").unwrap()),
+        );
+        command
+    }
+
+    /// `resume` and `rollback` get no access flags, because they must find them in the journal.
+    pub fn command(&self, words: &[&str]) -> Command {
+        let mut command = self.program(REPLACE);
+        command.args(words).args(TIMEOUTS);
+        if matches!(words[0], "recover" | "cleanup" | "status") {
+            command.args(&self.access);
+        }
+        if matches!(words[0], "recover" | "resume") {
+            command.arg("--wait=3m");
+        }
+        command
+    }
+
+    /// Runs the plugin and checks its exit code and a phrase of its output.
+    #[track_caller]
+    pub fn expect(&self, words: &[&str], code: i32, phrase: &str) -> Output {
+        let output = Output::of(&mut self.command(words));
+        let text = format!("{}{}", output.stdout, output.stderr);
+        println!("$ {}\n{text}", words.join(" "));
+        assert_eq!(output.code, Some(code));
+        assert!(text.contains(phrase), "{phrase:?} is not in the output");
+        output
+    }
+
+    /// Recovers the cluster and returns the report.
+    #[track_caller]
+    pub fn recover(&self, flags: &[&str]) -> Value {
+        self.expect(
+            &[&["recover", "--yes", "-ojson", &etcdutl()], flags].concat(),
+            0,
+            "recover-report",
+        )
+        .json()
+    }
+
+    pub fn health(&self) -> Value {
+        let health = lab::built(
+            REPLACE.as_ref(),
+            "kubectl-etcd_health",
+            "kubectl-etcd-health",
+        );
+        Output::of(
+            self.program(health.unwrap())
+                .arg("-ojson")
+                .args(&self.access)
+                .args(TIMEOUTS),
+        )
+        .json()
+    }
+
+    /// The directory of the latest run.
+    pub fn run_directory(&self) -> Option<PathBuf> {
+        let runs = fs::read_dir(self.home.path().join(".local/state/kubectl-etcd/replace")).ok()?;
+        runs.map(|run| run.unwrap().path()).max()
+    }
+
+    /// Starts the plugin, and returns when it writes `mark` to a journal.
+    pub fn run_until(&self, words: &[&str], mark: &str) -> Leash {
+        let count = || journals(self.home.path()).matches(mark).count();
+        let (before, began) = (count(), Instant::now());
+        let mut child = Leash::from(self.command(words).spawn().unwrap());
+        while count() == before {
+            assert!(
+                child.try_wait().unwrap().is_none() || count() > before,
+                "it ended before {mark}"
+            );
+            assert!(began.elapsed() < 5 * PATIENCE, "{mark} was not reached");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        child
+    }
+
+    pub fn kill_at(&self, words: &[&str], mark: &str) {
+        let mut child = self.run_until(words, mark);
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+}
+
+fn journals(path: &Path) -> String {
+    if path.ends_with("journal.jsonl") {
+        return fs::read_to_string(path).unwrap();
+    }
+    fs::read_dir(path)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| journals(&entry.path()))
+        .collect()
+}
+
+/// The journal's mark for the beginning or the end of a step.
+pub fn step(name: &str, done: bool) -> String {
+    format!(r#""step":"{name}","done":{done}"#)
+}
+
+/// The flag that supplies a restore tool, which etcd 3.4.23 lacks.
+pub fn etcdutl() -> String {
+    let binaries = EtcdBinaries::of(&"3.5.16".parse().unwrap()).unwrap();
+    format!("--etcdutl={}", binaries.etcdutl.unwrap().display())
+}
+
+/// Overwrites every page of a stopped member's database except the two meta pages.
+pub fn corrupt(data_dir: &Path) {
+    let mut file = fs::File::options()
+        .write(true)
+        .open(data_dir.join("member/snap/db"))
+        .unwrap();
+    let size = file.metadata().unwrap().len() - file.seek(SeekFrom::Start(8192)).unwrap();
+    file.write_all(&vec![0; size as usize]).unwrap();
+}

@@ -1,0 +1,300 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The other ways to lose a quorum.
+
+use lab::fault::Fault;
+use lab::{LabSpec, Output, PATIENCE, until};
+use serde_json::json;
+
+use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
+use crate::outage::Outage;
+use crate::writers::{Keys, missing};
+
+/// The only sound database is that of an isolated leader, whose log is longer but stale.
+pub fn stale_leader() {
+    let outage = Outage::new();
+    let (lab, leader) = (&outage.lab, outage.lab.leader().unwrap());
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    let writers = outage.writers(&[leader], 200);
+    let iptables = || lab.node(leader).in_network(["iptables", "-w"]);
+    // The leader keeps appending entries that never reach the others.
+    let rule = [
+        "-A",
+        "OUTPUT",
+        "-p",
+        "tcp",
+        "-m",
+        "multiport",
+        "--ports",
+        "2380",
+        "-j",
+        "DROP",
+    ];
+    iptables().args(rule).ok().unwrap();
+    for _ in 0..5 {
+        lab.etcdctl_on([lab.node(leader)])
+            .args(["put", "stale", "x", "--command-timeout=500ms"])
+            .try_it();
+    }
+    outage.kill(&[leader]);
+    let mut keys = writers.stop();
+    lab.wait_led(leader).unwrap();
+    lab.etcdctl_on([lab.node(others[0])])
+        .args(["put", "/writer/newer", "x"])
+        .ok()
+        .unwrap();
+    keys.insert("/writer/newer".to_owned());
+    outage.kill(&others);
+    iptables().arg("-F").ok().unwrap();
+    outage.corrupt(&others[..1]);
+    outage.power_off(&others[1..]);
+
+    let forced = [
+        "recover",
+        "--yes",
+        "-ojson",
+        "--source",
+        &outage.name(leader),
+    ];
+    let plan = outage.user.expect(&forced, 3, "newer-data-exists").json();
+    let end = |node: usize, field: &str| {
+        plan["candidates"][node]["log"]["end"][field]
+            .as_u64()
+            .unwrap()
+    };
+    assert!(
+        end(leader, "index") > end(others[0], "index")
+            && end(leader, "term") < end(others[0], "term")
+    );
+    assert_eq!(outage.user.recover(&[])["loss"]["kind"], "none");
+    outage.assert_recovered(&[leader, others[0]], &keys);
+    assert_eq!(
+        lab.etcdctl_on([lab.node(leader)])
+            .args(["get", "stale"])
+            .ok()
+            .unwrap(),
+        ""
+    );
+}
+
+/// Destroys the machines of `gone` while clients write to node 0, which therefore has every key.
+fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
+    let writers = outage.writers(&[0], 6);
+    outage.kill(gone);
+    let keys = writers.stop();
+    outage.power_off(gone);
+    until("the loss of the leader", PATIENCE, || {
+        let status = outage
+            .lab
+            .etcdctl_on([outage.lab.node(0)])
+            .args(["endpoint", "status"])
+            .done()
+            .unwrap()
+            .stdout;
+        status.contains("no leader").then_some(()).ok_or(status)
+    })
+    .unwrap();
+    let names: Vec<_> = gone.iter().map(|node| outage.name(*node)).collect();
+    let flags: Vec<_> = names
+        .iter()
+        .flat_map(|name| ["--destroyed", name])
+        .collect();
+    outage
+        .user
+        .expect(&["recover", "--yes", &etcdutl()], 3, &flags.join(" "));
+    assert_eq!(
+        outage.user.recover(&flags)["loss"],
+        json!({ "kind": "unknown", "reason": { "logs-not-read": names } })
+    );
+    keys
+}
+
+pub fn two_of_three_gone_and_back() {
+    let outage = Outage::new();
+    let keys = recover_without(&outage, &[1, 2]);
+    for returned in [1, 2] {
+        let node = outage.lab.node(returned);
+        node.start_service("engine").unwrap();
+        node.wait_engine().unwrap();
+        node.start_etcd().unwrap();
+        if returned == 2 {
+            outage.lab.wait_led(0).unwrap();
+        }
+        let report = outage.user.health();
+        println!("{:#}", report["findings"]);
+        assert_eq!(
+            report["healthy_members"],
+            json!([outage.lab.member_list(0).unwrap()[0].hex()])
+        );
+        assert!(
+            !report["findings"]
+                .to_string()
+                .contains("empty data directory")
+        );
+        for old in 1..=returned {
+            assert!(report["findings"].to_string().contains(&outage.name(old)));
+        }
+        outage.assert_recovered(&[0], &keys);
+    }
+}
+
+pub fn three_of_five_gone() {
+    let outage = Outage::of(LabSpec::named("recover").members(5));
+    let keys = recover_without(&outage, &[1, 3, 4]);
+    outage.assert_recovered(&[0, 2], &keys);
+}
+
+pub fn nospace_alarm() {
+    let outage = Outage::new();
+    let keys = outage.writers(&[0, 1, 2], 3).stop();
+    outage
+        .lab
+        .break_(Fault::named("nospace-alarm").unwrap(), 2)
+        .unwrap();
+    outage.kill(&[0, 1, 2]);
+    outage.corrupt(&[1]);
+    outage.power_off(&[2]);
+    assert_eq!(outage.user.recover(&[])["loss"]["kind"], "none");
+    outage.assert_recovered(&[0, 1], &keys);
+}
+
+pub fn learner() {
+    let outage = Outage::new();
+    outage
+        .lab
+        .break_(Fault::named("learner-stuck").unwrap(), 2)
+        .unwrap();
+    let keys = outage.crash(&[0, 1]);
+    outage.corrupt(&[0]);
+    let report = outage.user.recover(&[]);
+    assert_eq!(report["loss"]["kind"], "none");
+    assert_eq!(report["left_out"], json!([outage.name(2)]));
+    outage.assert_recovered(&[0, 1], &keys);
+}
+
+/// Restored in turn from the log, from a backup and the log, from the database, and from a backup.
+pub fn single_member() {
+    let outage = Outage::of(LabSpec {
+        nodes: 1,
+        ..LabSpec::named("recover").members(1)
+    });
+    let mut keys = outage.crash(&[0]);
+    outage.corrupt(&[0]);
+    assert_eq!(outage.user.recover(&[])["loss"]["kind"], "none");
+    outage.assert_recovered(&[0], &keys);
+
+    let (backup, backed_up) = (outage.backup(), keys.clone());
+    keys.extend(outage.crash(&[0]));
+    outage.corrupt(&[0]);
+    // The log of a restored cluster also starts at entry 1, but lacks the restored data.
+    outage.user.expect(&["recover", "--yes"], 3, "no-source");
+    outage.user.expect(
+        &["recover", "--yes", "--snapshot", &backup],
+        3,
+        "add `--source",
+    );
+    outage
+        .user
+        .recover(&["--snapshot", &backup, "--source", &outage.name(0)]);
+    outage.assert_recovered(&[0], &keys);
+
+    outage.lab.node(0).docker(["stop", "etcd"]).ok().unwrap();
+    std::fs::remove_dir_all(outage.lab.node(0).data_dir().join("member/wal")).unwrap();
+    assert_eq!(outage.user.recover(&[])["loss"]["kind"], "unknown");
+    outage.assert_recovered(&[0], &keys);
+
+    outage.kill(&[0]);
+    assert_eq!(
+        outage
+            .user
+            .recover(&["--snapshot", &backup, "--accept-data-loss"])["loss"]["kind"],
+        "at-least"
+    );
+    outage.assert_recovered(&[0], &backed_up);
+    assert_eq!(
+        missing(&keys, outage.lab.etcdctl_on(outage.lab.members())),
+        keys.len() - backed_up.len()
+    );
+}
+
+pub fn authentication() {
+    let outage = Outage::new();
+    let keys = outage.writers(&[0], 3).stop();
+    let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
+    for words in [
+        "user add root:s3cret",
+        "auth enable",
+        "--user=root:s3cret put x y",
+    ] {
+        etcdctl().args(words.split(' ')).ok().unwrap();
+    }
+    outage.kill(&[1, 2]);
+    outage.corrupt(&[1, 2]);
+    outage.user.expect(&["recover", "--yes"], 3, "--user root");
+    outage.user.recover(&["--user=root:s3cret"]);
+    assert_eq!(missing(&keys, etcdctl().arg("--user=root:s3cret")), 0);
+    assert!(!etcdctl().args(["get", "x"]).try_it());
+}
+
+pub fn machine_lost_midway() {
+    let outage = Outage::new();
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[1, 2]);
+    outage
+        .user
+        .kill_at(&["recover", "--yes", &etcdutl()], &step("start", false));
+    outage.power_off(&[1]);
+    outage.user.expect(&["resume"], 1, "--destroyed");
+    outage.user.expect(
+        &["cleanup", &outage.name(2)],
+        3,
+        "recovery of this cluster is not finished",
+    );
+    outage
+        .user
+        .expect(&["resume", "--destroyed", &outage.name(1)], 0, NO_LOSS);
+    outage.assert_recovered(&[0, 2], &keys);
+}
+
+/// One address is enough, even when the new member list no longer leads to the other nodes.
+pub fn over_ssh() {
+    let mut outage = Outage::new();
+    outage.user.access = vec![format!("--ssh=ubuntu@{}", outage.lab.node(0).address)];
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[1, 2]);
+    outage
+        .user
+        .kill_at(&["recover", "--yes", &etcdutl()], &step("join", false));
+    outage.user.expect(&["resume"], 0, NO_LOSS);
+    outage.assert_recovered(&[0, 1, 2], &keys);
+}
+
+/// Runs in a node's network, where 127.0.0.1 is that of its engine.
+pub fn rehearsal() {
+    let outage = Outage::new();
+    let (lab, node) = (&outage.lab, outage.lab.node(0));
+    let mut command = outage.user.program("nsenter");
+    command.arg(format!("--net=/run/netns/{}", lab.network().namespace(0)));
+    command.args([
+        REPLACE,
+        "rehearse",
+        "--lost-quorum",
+        &etcdutl(),
+        "--on",
+        &node.docker_host(),
+        "--image",
+        lab.image(),
+    ]);
+    let output = Output::of(command.args(lab.docker_flags()));
+    println!("{}{}", output.stdout, output.stderr);
+    assert_eq!(output.code, Some(0));
+    assert!(output.stdout.contains("acknowledged keys were found"));
+    until("the removal of the rehearsal", PATIENCE, || {
+        let names = node
+            .docker(["ps", "--all", "--format={{.Names}}"])
+            .ok()
+            .unwrap();
+        (names.trim() == "etcd").then_some(()).ok_or(names)
+    })
+    .unwrap();
+}
