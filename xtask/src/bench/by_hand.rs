@@ -47,7 +47,7 @@ pub fn replace(lab: &Lab) -> Result<(), ShownError> {
 
     node.docker(["rename", "etcd", "etcd-before-by-hand"])
         .ok()?;
-    node.docker(run_again(&text, lab)?).ok()?;
+    node.docker(run_again(&text, lab.members())?).ok()?;
     let new = until(|| member_id(lab, first, &name))?;
     until(|| etcdctl(lab, &survivors, &["member", "promote", &new]))?;
     let all: Vec<&Node> = lab.members().iter().collect();
@@ -56,9 +56,81 @@ pub fn replace(lab: &Lab) -> Result<(), ShownError> {
     Ok(())
 }
 
+/// Restores the first member's database, then joins the others as learners. All are stopped.
+pub fn recover(lab: &Lab) -> Result<(), ShownError> {
+    let first = lab.node(0);
+    let rename = |node: &Node, from, to| {
+        std::fs::rename(node.data_dir().join(from), node.data_dir().join(to))
+            .map_err(|error| ShownError::failed("cannot rename the data").caused_by(error))
+    };
+    for node in lab.members() {
+        rename(node, "member", "old")?;
+    }
+    let mut restore = Command::new(
+        lab.binaries()
+            .etcdutl
+            .as_ref()
+            .unwrap_or(&lab.binaries().etcdctl),
+    );
+    restore
+        .current_dir(first.data_dir())
+        .args([
+            "snapshot",
+            "restore",
+            "old/snap/db",
+            "--skip-hash-check",
+            "--data-dir=new",
+        ])
+        .args([
+            "--bump-revision=1000000000",
+            "--mark-compacted",
+            "--initial-cluster-token=new",
+        ])
+        .args([
+            "--name",
+            &first.member_name(),
+            "--initial-cluster",
+            &peer_list(&lab.members()[..1]),
+        ])
+        .args(["--initial-advertise-peer-urls", &first.peer_url()]);
+    done(&mut restore)?;
+    rename(first, "new/member", "member")?;
+    first.start_etcd()?;
+    for node in &lab.members()[1..] {
+        let name = node.member_name();
+        until(|| {
+            etcdctl(
+                lab,
+                &[first],
+                &[
+                    "member",
+                    "add",
+                    &name,
+                    "--learner",
+                    "--peer-urls",
+                    &node.peer_url(),
+                ],
+            )
+        })?;
+        let inspect = node.docker(["inspect", "etcd"]).ok()?;
+        node.docker(["rename", "etcd", "etcd-before-by-hand"])
+            .ok()?;
+        node.docker(run_again(&inspect, &lab.members()[..=node.index])?)
+            .ok()?;
+        let id = until(|| member_id(lab, first, &name))?;
+        until(|| etcdctl(lab, &[first], &["member", "promote", &id]))?;
+        until(|| etcdctl(lab, &[node], &["endpoint", "health"]))?;
+    }
+    Ok(())
+}
+
 /// `--initial-cluster` of a lab.
 pub fn initial_cluster(lab: &Lab) -> String {
-    lab.members()
+    peer_list(lab.members())
+}
+
+fn peer_list(members: &[Node]) -> String {
+    members
         .iter()
         .map(|node| format!("{}={}", node.member_name(), node.peer_url()))
         .collect::<Vec<_>>()
@@ -66,7 +138,7 @@ pub fn initial_cluster(lab: &Lab) -> String {
 }
 
 /// `docker run` with what the inspect has, joining the cluster that is there.
-fn run_again(inspect: &str, lab: &Lab) -> Result<Vec<String>, ShownError> {
+fn run_again(inspect: &str, members: &[Node]) -> Result<Vec<String>, ShownError> {
     let list: Value = serde_json::from_str(inspect)
         .map_err(|error| ShownError::failed("docker inspect").caused_by(error))?;
     let of = &list[0];
@@ -90,7 +162,7 @@ fn run_again(inspect: &str, lab: &Lab) -> Result<Vec<String>, ShownError> {
         words.push(match word.split_once('=') {
             Some(("--initial-cluster-state", _)) => "--initial-cluster-state=existing".to_owned(),
             Some(("--initial-cluster", _)) => {
-                format!("--initial-cluster={}", initial_cluster(lab))
+                format!("--initial-cluster={}", peer_list(members))
             }
             _ => word,
         });

@@ -8,6 +8,7 @@ mod filler;
 mod fleet;
 mod health;
 mod inspect;
+mod recover;
 mod replace;
 mod ssh;
 mod startup;
@@ -28,6 +29,8 @@ pub enum Bench {
     Health(health::BenchHealth),
     /// `kubectl etcd-health --ssh` beside one `ssh NODE sudo etcdctl endpoint status`
     Ssh,
+    /// `kubectl etcd-replace recover` beside `etcdutl snapshot restore` and two joins
+    Recover(recover::BenchRecover),
     /// `kubectl etcd-replace node` beside the same steps as etcdctl's and docker's commands
     Replace(replace::BenchReplace),
     /// `kubectl etcd-health --all-contexts` beside a shell loop over single checks
@@ -45,6 +48,7 @@ impl Bench {
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
             Self::Ssh => ssh::run(printer),
+            Self::Recover(recover) => recover.run(printer),
             Self::Replace(replace) => replace.run(printer),
             Self::Fleet => fleet::run(printer),
             Self::DbOnce(once) => once.run(printer),

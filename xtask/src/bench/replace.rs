@@ -118,7 +118,7 @@ fn round(
 }
 
 /// Restores the filled database into the data folders of all members.
-fn load(lab: &Lab, filled: &Path) -> Result<(), ShownError> {
+pub(super) fn load(lab: &Lab, filled: &Path) -> Result<(), ShownError> {
     for node in lab.members() {
         // An earlier round has left containers under other names.
         let _ = node.stop_etcd();
@@ -186,7 +186,7 @@ fn ours(lab: &Lab, program: &Path) -> Result<(), ShownError> {
 }
 
 /// An empty folder.
-fn fresh(folder: &Path) -> Result<(), ShownError> {
+pub(super) fn fresh(folder: &Path) -> Result<(), ShownError> {
     match std::fs::remove_dir_all(folder) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(unusable(folder, &error));
