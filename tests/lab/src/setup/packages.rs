@@ -50,6 +50,8 @@ const TOOLS: &[Tool] = &[
     tool("mkfs.ext4", &["e2fsprogs"]),
     tool("socat", &["socat"]),
     tool("sudo", &["sudo"]),
+    // PID 1 of the nodes on which etcd is a service.
+    tool("systemctl", &["systemd"]),
     // The balancer before the API servers of a kubeadm lab.
     tool("haproxy", &["haproxy"]),
     // Kills a program at a system call of its own.

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use super::{Style, machine};
+use crate::error::{LabError, Result};
+use crate::etcd::{CertificateFor, EtcdCtl, Member, Pki, seed};
+use crate::node::{Network, Node, SshKeys, prepare};
+use crate::run::{Run, search_path};
+use crate::setup::{EtcdBinaries, EtcdRelease, cache_root, ensure_tools};
+use crate::spec::LabSpec;
+use crate::teardown;
+use crate::test_run::TestRun;
+use crate::wait::{self, PATIENCE, at_once};
+
+/// An etcd cluster whose members are systemd services. Dropping it takes it down.
+///
+/// Nodes are addressed by index, and an index without a node panics.
+#[derive(Debug)]
+pub struct ServiceLab {
+    spec: LabSpec,
+    nodes: Vec<Node>,
+    styles: Vec<Style>,
+    ctl: EtcdCtl,
+}
+
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "each method fails if a command on the node fails"
+)]
+impl ServiceLab {
+    /// Starts a healthy cluster with data, with one node for each style.
+    pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
+        ensure_tools()?;
+        let binaries = EtcdBinaries::of(&EtcdRelease::Sid)?;
+        let run = TestRun::current();
+        let spec = LabSpec::named(format!("{name}--{}", run.pid()));
+        spec.check()?;
+        let directory = spec.folder();
+        // The teardown only removes a directory that has this marker.
+        machine::write(&directory.join("unfinished"), &spec.name)?;
+        teardown::watch(&spec, run, None)?;
+        let network = Network::make(&spec.name, None, &cache_root().join("locks/network"))?;
+        machine::write(&directory.join("bridge"), network.bridge())?;
+        let lab = Self {
+            nodes: (0..styles.len())
+                .map(|index| Node {
+                    name: format!("n{}", index + 1),
+                    index,
+                    address: network.node(index),
+                    namespace: network.namespace(index),
+                    cable: network.cable(index),
+                    lab: directory.clone(),
+                    kind: spec.kind,
+                })
+                .collect(),
+            styles: styles.to_vec(),
+            ctl: EtcdCtl {
+                program: binaries.etcdctl.clone(),
+                pki: Pki::make(&directory.join("pki"), "etcd-ca")?,
+            },
+            spec,
+        };
+        let pki = &lab.ctl.pki;
+        pki.issue("client", &CertificateFor::client("client", None))?;
+        let keys = SshKeys::make(&directory)?;
+        keys.write_client_files(&directory, &lab.nodes)?;
+        at_once(&lab.nodes, |node| {
+            let names = vec![node.name.clone(), "localhost".to_owned()];
+            let addresses = vec![node.address, Ipv4Addr::LOCALHOST];
+            pki.issue(
+                &node.name,
+                &CertificateFor::server("etcd", names, addresses),
+            )?;
+            prepare(node, &lab.nodes, &lab.spec.engine, "vfs", &keys)?;
+            machine::install(node)?;
+            lab.style(node.index)
+                .install(node, &lab.nodes, pki, &binaries)?;
+            network.connect(node.index)?;
+            node.in_network(["ip", "route", "del", "default"]).ok()?;
+            machine::power_on(node, &lab.spec.name)
+        })?;
+        for (index, style) in styles.iter().enumerate() {
+            let enable = format!("systemctl enable --now {}", style.unit());
+            if style.joins_itself() {
+                // Servers join one at a time.
+                lab.shell(index, &enable)?;
+            } else {
+                let events = if *style == Style::Kubespray {
+                    "etcd-events"
+                } else {
+                    ""
+                };
+                lab.shell(
+                    index,
+                    &format!(
+                        "chown -R etcd: /var/lib/etcd /etc/etcd/pki; {enable} {events} --no-block"
+                    ),
+                )?;
+            }
+        }
+        lab.wait_healthy()?;
+        seed(&lab.ctl, lab.node(0), 128)?;
+        Ok(lab)
+    }
+
+    /// All nodes.
+    pub fn nodes(&self) -> &[Node] {
+        &self.nodes
+    }
+
+    /// One node.
+    pub fn node(&self, index: usize) -> &Node {
+        &self.nodes[index]
+    }
+
+    /// How etcd is installed on a node.
+    pub fn style(&self, index: usize) -> Style {
+        self.styles[index]
+    }
+
+    /// The lab's directory on the host.
+    pub fn directory(&self) -> PathBuf {
+        self.spec.folder()
+    }
+
+    /// A `PATH` whose `ssh` logs in to the nodes.
+    pub fn search_path(&self) -> String {
+        format!(
+            "{}:{}",
+            self.directory().join("bin").display(),
+            search_path()
+        )
+    }
+
+    /// The CA certificate, a client certificate and its key.
+    pub fn client_files(&self) -> [PathBuf; 3] {
+        let pki = &self.ctl.pki;
+        [
+            pki.certificate("ca"),
+            pki.certificate("client"),
+            pki.key("client"),
+        ]
+    }
+
+    /// Runs a shell script on a node and returns its output.
+    pub fn shell(&self, index: usize, script: &str) -> Result<String> {
+        self.node(index).run(["sh", "-ec", script])?.ok()
+    }
+
+    /// Makes a binary of the host available on a node and returns its path there.
+    pub fn install(&self, index: usize, binary: &Path) -> Result<String> {
+        let path = format!(
+            "/var/lib/lab/{}",
+            binary.file_name().unwrap_or_default().display()
+        );
+        machine::link(binary, &self.node(index).host_path(&path))?;
+        Ok(path)
+    }
+
+    /// Mounts an empty disk at `/mnt` until the node's next boot.
+    pub fn mount_disk(&self, index: usize) -> Result<()> {
+        let image = self.node(index).folder().join("disk.img");
+        Run::new("mkfs.ext4")
+            .arg("-q")
+            .arg(&image)
+            .arg("512M")
+            .ok()?;
+        let device = Run::new("losetup")
+            .args(["--find", "--show"])
+            .arg(&image)
+            .ok()?;
+        let number = Run::new("stat")
+            .args(["--printf=0x%t 0x%T", device.trim()])
+            .ok()?;
+        self.shell(
+            index,
+            &format!("mknod /dev/spare b {number}; mkdir /mnt; mount /dev/spare /mnt"),
+        )
+        .map(drop)
+    }
+
+    /// An etcdctl command for one member.
+    pub fn etcdctl(&self, index: usize) -> Run {
+        self.ctl.on([self.node(index)])
+    }
+
+    /// The member list that a node reports.
+    pub fn member_list(&self, index: usize) -> Result<Vec<Member>> {
+        self.ctl.members(self.node(index))
+    }
+
+    /// Waits until every member serves linearizable reads.
+    pub fn wait_healthy(&self) -> Result<()> {
+        self.ctl.wait_healthy(&self.nodes, PATIENCE)
+    }
+
+    /// Kills every process of a node at once and boots it again. Unlike in a real power cut,
+    /// writes that were not synced survive.
+    pub fn power_cycle(&self, index: usize) -> Result<()> {
+        machine::power_off(self.node(index));
+        machine::power_on(self.node(index), &self.spec.name)
+    }
+
+    /// Destroys both meta pages of a member's database, and waits until its service has failed.
+    pub fn corrupt(&self, index: usize) -> Result<()> {
+        let (node, style) = (self.node(index), self.style(index));
+        // A leader that stops in an orderly way hands over, which saves an election.
+        self.shell(index, &format!("systemctl stop {}", style.unit()))?;
+        machine::power_off(node);
+        let path = node.host_path(style.data_dir()).join("member/snap/db");
+        fs::OpenOptions::new()
+            .write(true)
+            .open(&path)
+            .and_then(|file| file.write_all_at(&[0xff; 8192], 0))
+            .map_err(LabError::file("write", &path))?;
+        machine::power_on(node, &self.spec.name)?;
+        let script = format!("systemctl show -p Result {} | grep exit-code", style.unit());
+        wait::until("the failure of the service", PATIENCE, || {
+            self.shell(index, &script)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        })
+    }
+}
+
+impl Drop for ServiceLab {
+    fn drop(&mut self) {
+        // If this fails, the watchdog tries again when the test run ends.
+        let _ = teardown::down(&self.directory(), &self.spec.name);
+    }
+}
