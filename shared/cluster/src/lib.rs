@@ -10,3 +10,4 @@ pub mod kubernetes;
 pub mod machine;
 pub mod observe;
 pub mod postmortem;
+pub mod systemd;

@@ -146,7 +146,10 @@ impl Commands<'_> {
     /// How to start a process that does not run; nothing where that is not ours to say, or would make
     /// it worse.
     pub(crate) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
-        if process.config.is_true("force-new-cluster") || process.is_kubelet_managed() {
+        if process.config.is_true("force-new-cluster")
+            || process.is_kubelet_managed()
+            || process.start_hazard().is_some()
+        {
             return None;
         }
         Some(match process.kind {

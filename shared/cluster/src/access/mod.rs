@@ -41,5 +41,5 @@ pub use silent_hosts::SilentHosts;
 pub use source::docker::{EngineTarget, endpoints_of, targets as engine_targets};
 pub use source::kubernetes::selection as kubernetes_selection;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
-pub use source::machine::{Installation, running_servers};
+pub use source::machine::{Installation, RunningServer, running_servers};
 pub use topology_cache::{CacheKeys, Topology, TopologyCache};

@@ -22,6 +22,21 @@ pub enum Distribution {
 }
 
 impl Distribution {
+    /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
+    pub fn joins_itself(self) -> bool {
+        matches!(self, Self::Rke2 | Self::K3s)
+    }
+
+    /// Whether two member names can belong to one node. RKE2 and k3s name a member after its node,
+    /// followed by a dash and eight hexadecimal digits that change at each join.
+    pub fn is_same_node(self, one: &str, other: &str) -> bool {
+        fn node(name: &str) -> Option<&str> {
+            let (node, suffix) = name.rsplit_once('-')?;
+            (suffix.len() == 8 && suffix.bytes().all(|c| c.is_ascii_hexdigit())).then_some(node)
+        }
+        self.joins_itself() && node(one).is_some_and(|own| own == other || Some(own) == node(other))
+    }
+
     /// The name to show.
     pub fn name(self) -> &'static str {
         match self {

@@ -34,7 +34,7 @@ pub struct ProcessObservation {
     pub started_at: Option<Timestamp>,
     /// End of the last run.
     pub finished_at: Option<Timestamp>,
-    /// What the runtime says of a failure to start.
+    /// What the runtime says of a failure to start. For a service, why it must not be started.
     pub error: Option<String>,
     /// Restart policy, such as "always".
     pub restart_policy: Option<String>,
@@ -48,6 +48,13 @@ pub struct ProcessObservation {
 }
 
 impl ProcessObservation {
+    /// Why a stopped service must not simply be started.
+    pub(crate) fn start_hazard(&self) -> Option<&str> {
+        self.error
+            .as_deref()
+            .filter(|_| self.kind == ProcessKind::LocalProcess)
+    }
+
     /// Whether this is a pod, or a container that a kubelet created for one.
     pub fn is_kubelet_managed(&self) -> bool {
         self.kind == ProcessKind::Pod

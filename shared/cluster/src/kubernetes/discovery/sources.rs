@@ -45,7 +45,10 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
         .filter(|(name, ..)| !objects.of_one_namespace || !is_of_nodes(name));
     let (source, found) = sources.find_map(|(name, distribution, find)| {
         let mut found = find(objects)?;
-        found.distribution = found.distribution.or(*distribution);
+        found.distribution = found
+            .distribution
+            .or(*distribution)
+            .or_else(|| marked_on_nodes(objects).filter(|_| *name == "none"));
         Some((*name, found))
     })?;
     let nodes = carrying(objects, &found);
@@ -54,6 +57,19 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
         found,
         nodes,
     })
+}
+
+/// The distributions whose etcd does not appear in the API at all.
+fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
+    if objects.any_kubelet("+k0s") {
+        return Some(Distribution::K0s);
+    }
+    let is_canonical = |node| super::objects::node_label(node, "k8sd.io/role").is_some();
+    objects
+        .nodes
+        .iter()
+        .any(is_canonical)
+        .then_some(Distribution::Canonical)
 }
 
 /// The nodes that carry etcd: those labelled so, and those with an etcd pod; else the control plane.

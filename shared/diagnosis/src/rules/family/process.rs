@@ -201,6 +201,19 @@ fn state(
              removes all other members.",
         );
     }
+    if let Some(hazard) = process.start_hazard() {
+        let text = format!(
+            "Do not start it: {hazard}. Replace the member instead, or resume its unfinished replacement or recovery."
+        );
+        return Some(
+            finding
+                .remedied(text)
+                .with_command(view.commands().ours(&format!(
+                    "kubectl etcd-replace plan {}",
+                    base::shell::quote(&member.name_to_replace())
+                ))),
+        );
+    }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }

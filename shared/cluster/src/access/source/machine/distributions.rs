@@ -10,8 +10,9 @@ use super::installation::Installation;
 use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
 use crate::access::container::certificate_paths;
-use crate::access::one_cluster::of_one_cluster;
+use crate::access::one_cluster::{may_be_one_cluster, of_one_cluster};
 use crate::machine::Machine;
+use crate::systemd::{self, EtcdService, RancherServer, Unit};
 
 /// How far to look. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +31,8 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
     // Over ssh every read is a round trip, so all are tried at once. The first match wins.
     let known = join_all([
         kubeadm(machine).boxed(),
-        rancher(machine, Rke2, "rke2", "rke2-server").boxed(),
-        rancher(machine, K3s, "k3s", "k3s").boxed(),
+        rancher(machine, Rke2, &["rke2-server.service"]).boxed(),
+        rancher(machine, K3s, &["k3s.service", "k3s-*.service"]).boxed(),
         environment_file(machine, Some(Kubespray), "/etc/etcd.env").boxed(),
         rke1(machine).boxed(),
         environment_file(machine, Some(Etcdadm), "/etc/etcd/etcd.env").boxed(),
@@ -39,7 +40,11 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
         k0s(machine).boxed(),
     ]);
     let known = known.await.into_iter().flatten().next();
-    if known.is_some() || search == Search::Distributions {
+    let may_be_service = match &known {
+        Some(known) => matches!(known.distribution, Some(Kubespray | Etcdadm)),
+        None => search != Search::Distributions,
+    };
+    if !may_be_service {
         return known;
     }
     let (running, debian, rpm) = tokio::join!(
@@ -47,7 +52,54 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
         environment_file(machine, None, "/etc/default/etcd"),
         environment_file(machine, None, "/etc/etcd/etcd.conf"),
     );
-    running.or(debian).or(rpm)
+    service(machine, known.or(running).or(debian).or(rpm)).await
+}
+
+/// Completes what files or processes showed with the unit that runs it, or finds a unit by itself.
+async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<Installation> {
+    let units = EtcdService::candidates(machine).await;
+    let loaded = join_all(units.iter().map(|unit| EtcdService::load(machine, unit))).await;
+    let (mut services, mut opaque) = (Vec::new(), Vec::new());
+    for (unit, service) in units.iter().zip(loaded) {
+        match service {
+            Ok(service) => services.push((unit, service)),
+            Err(_) => opaque.push(unit.name()),
+        }
+    }
+    services.retain(|(unit, service)| {
+        // Installing a package leaves a unit behind, even where etcd runs in another way.
+        let is_used = unit.get("ActiveState") != "inactive" && found.is_none()
+            || service.config.get("initial-advertise-peer-urls").is_some();
+        is_used
+            && found
+                .as_ref()
+                .is_none_or(|found| may_be_one_cluster(&found.config, &service.config))
+    });
+    services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
+    let configs: Vec<_> = services
+        .iter()
+        .map(|(_, service)| &service.config)
+        .collect();
+    let Some(index) = of_one_cluster(&configs, &[])
+        .iter()
+        .position(|is_meant| *is_meant)
+    else {
+        // The state and the log of a unit are useful even if it cannot be interpreted.
+        let mut found = found?;
+        let usual = ["etcd.service", "etcd-member.service"]
+            .into_iter()
+            .find(|name| opaque.contains(name));
+        found.unit = found.unit.or(usual.map(str::to_owned));
+        return Some(found);
+    };
+    let (unit, service) = services.swap_remove(index);
+    Some(Installation {
+        distribution: found.and_then(|found| found.distribution),
+        file: unit.get("FragmentPath").to_owned(),
+        unit: Some(unit.name().to_owned()),
+        certificates: certificates(machine, "", &service.environment, &service.config).await,
+        config: service.config,
+    })
 }
 
 /// The last two paths are where a replacement keeps the manifest while the member is stopped.
@@ -68,6 +120,7 @@ async fn kubeadm(machine: &dyn Machine) -> Option<Installation> {
             .unwrap_or(("/etc/kubernetes/pki/etcd", "ca.crt"));
         return Some(Installation {
             distribution: Some(Distribution::Kubeadm),
+            unit: None,
             file: file.to_owned(),
             certificates: Some(client_files(directory, ca, "healthcheck-client")),
             config,
@@ -79,68 +132,44 @@ async fn kubeadm(machine: &dyn Machine) -> Option<Installation> {
 async fn rancher(
     machine: &dyn Machine,
     distribution: Distribution,
-    name: &str,
-    unit: &str,
+    units: &[&str],
 ) -> Option<Installation> {
-    let directory = rancher_data_dir(machine, name, unit).await;
-    let directory = directory.unwrap_or_else(|| format!("/var/lib/rancher/{name}"));
-    let server = format!("{}/server", directory.trim_end_matches('/'));
-    let file = format!("{server}/db/etcd/config");
+    let defaults = RancherServer::with_defaults(distribution);
+    let mut units = match machine
+        .exists(&format!("/etc/rancher/{}", defaults.program()))
+        .await
+    {
+        true => Unit::list(machine, units).await.unwrap_or_default(),
+        false => Vec::new(),
+    };
+    units.sort_by_key(|unit| !unit.get("ExecStart").contains(" server "));
+    let server = match RancherServer::load(machine, distribution, units.first()).await {
+        Ok(server) => server,
+        Err(_) => RancherServer::load(machine, distribution, None)
+            .await
+            .unwrap_or(defaults),
+    };
+    let certificates = server.path("server/tls/etcd");
+    let config = match server.etcd_config(machine).await {
+        Some(config) => config,
+        // The data was deleted or moved to another disk. k3s on SQLite has the certificates too.
+        None if machine.exists(&certificates).await
+            && !machine.exists(&server.path("server/db/state.db")).await
+            && ["datastore-endpoint", "disable-etcd"]
+                .iter()
+                .all(|key| server.get(key).is_none()) =>
+        {
+            server.etcd_config_without_data(machine).await
+        }
+        None => return None,
+    };
     Some(Installation {
         distribution: Some(distribution),
-        config: read_config_file(machine, "", &file).await?,
-        certificates: Some(client_files(
-            &format!("{server}/tls/etcd"),
-            "server-ca.crt",
-            "client",
-        )),
-        file,
+        file: server.path("server/db/etcd/config"),
+        unit: units.first().map(|unit| unit.name().to_owned()),
+        config,
+        certificates: Some(client_files(&certificates, "server-ca.crt", "client")),
     })
-}
-
-/// A flag in the unit overrides the configuration files, which override the environment.
-async fn rancher_data_dir(machine: &dyn Machine, name: &str, unit: &str) -> Option<String> {
-    machine
-        .metadata(&format!("/etc/rancher/{name}"))
-        .await
-        .ok()?;
-    let service = format!("/etc/systemd/system/{unit}.service");
-    let text = machine.read_text(&service).await.unwrap_or_default();
-    let lines = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with('#'));
-    let mut words = lines
-        .flat_map(|line| line.split([' ', '\t', '=', '\\', '\'', '"']))
-        .filter(|word| !word.is_empty())
-        .skip_while(|word| *word != "ExecStart")
-        .skip_while(|word| !matches!(*word, "--data-dir" | "-d"));
-    if let Some(directory) = words.nth(1) {
-        return Some(directory.to_owned());
-    }
-    let main = format!("/etc/rancher/{name}/config.yaml");
-    let mut files = vec![main.clone()];
-    for file in machine.list(&format!("{main}.d")).await.unwrap_or_default() {
-        if file.ends_with(".yaml") || file.ends_with(".yml") {
-            files.push(format!("{main}.d/{file}"));
-        }
-    }
-    while let Some(file) = files.pop() {
-        let config = read_config_file(machine, "", &file).await;
-        if let Some(directory) = config.and_then(|mut config| config.flags.remove("data-dir")) {
-            return Some(directory);
-        }
-    }
-    let wanted = format!("{}_DATA_DIR", name.to_uppercase());
-    for file in [
-        format!("{service}.env"),
-        format!("/etc/sysconfig/{unit}"),
-        format!("/etc/default/{unit}"),
-    ] {
-        if let Some(directory) = variable(&read_assignments(machine, &file).await, &wanted) {
-            return Some(directory);
-        }
-    }
-    None
 }
 
 async fn environment_file(
@@ -148,7 +177,7 @@ async fn environment_file(
     distribution: Option<Distribution>,
     file: &str,
 ) -> Option<Installation> {
-    let environment = read_assignments(machine, file).await;
+    let environment = systemd::environment_file(&machine.read_text(file).await.ok()?);
     let mut config = EtcdConfig::from_command([], environment.iter().map(String::as_str));
     if let Some(path) = &config.config_file {
         config = read_config_file(machine, "", path).await?;
@@ -156,6 +185,7 @@ async fn environment_file(
     let certificates = certificates(machine, "", &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
         distribution,
+        unit: None,
         file: file.to_owned(),
         config,
         certificates,
@@ -179,6 +209,7 @@ async fn rke1(machine: &dyn Machine) -> Option<Installation> {
     let key = format!("{directory}/kube-etcd-{dashed}-key.pem");
     Some(Installation {
         distribution: Some(Distribution::Rke1),
+        unit: None,
         config: EtcdConfig::from_command([url.as_str()], []),
         certificates: Some([format!("{directory}/kube-ca.pem"), file.clone(), key]),
         file,
@@ -193,6 +224,7 @@ async fn canonical(machine: &dyn Machine) -> Option<Installation> {
     let certificates = certificates(machine, "", &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
         distribution: Some(Distribution::Canonical),
+        unit: Some("snap.k8s.etcd.service".to_owned()),
         file: file.to_owned(),
         config,
         certificates,
@@ -203,11 +235,18 @@ async fn canonical(machine: &dyn Machine) -> Option<Installation> {
 async fn k0s(machine: &dyn Machine) -> Option<Installation> {
     let data = "/var/lib/k0s/etcd";
     machine.metadata(data).await.ok()?;
+    let host = machine
+        .read_text("/proc/sys/kernel/hostname")
+        .await
+        .unwrap_or_default();
     Some(Installation {
         distribution: Some(Distribution::K0s),
+        unit: Some("k0scontroller.service".to_owned()),
         file: data.to_owned(),
         config: EtcdConfig::from_command(
             [
+                "--name",
+                host.trim(),
                 "--data-dir",
                 data,
                 "--listen-client-urls=https://127.0.0.1:2379",
@@ -232,8 +271,21 @@ async fn process(machine: &dyn Machine, search: Search) -> Option<Installation> 
         .position(|is_meant| *is_meant)?;
     let server = servers.swap_remove(index);
     let root = format!("/proc/{}/root", server.pid);
+    let manifests = machine
+        .list("/etc/kubernetes/manifests")
+        .await
+        .unwrap_or_default();
     Some(Installation {
-        distribution: None,
+        distribution: manifests.iter().find_map(|name| match name.as_str() {
+            "etcd-pod.yaml" => Some(Distribution::OpenShift),
+            name => (name.starts_with("etcd-main") && name.ends_with(".manifest"))
+                .then_some(Distribution::Kops),
+        }),
+        unit: server
+            .unit
+            .as_ref()
+            .filter(|_| is_service(&server))
+            .map(|unit| format!("{unit}.service")),
         file: format!("/proc/{}", server.pid),
         certificates: certificates(machine, &root, &server.environment, &server.config).await,
         config: server.config,

@@ -16,6 +16,7 @@ use super::process::{RunningServer, running_servers};
 use crate::access::container::{may_be_etcd, process_from_inspect};
 use crate::access::one_cluster::may_be_one_cluster;
 use crate::machine::Machine;
+use crate::systemd::{GUARD_DROP_IN, RancherServer, Unit};
 
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
@@ -25,10 +26,11 @@ pub async fn processes(
     installation: &Installation,
 ) -> Vec<ProcessObservation> {
     let is_own = |config: &EtcdConfig| may_be_one_cluster(&installation.config, config);
-    let (running, ids, pod_logs) = tokio::join!(
+    let (running, ids, pod_logs, mut service) = tokio::join!(
         running_servers(machine),
         machine.list(DOCKER_CONTAINERS),
-        pod_logs(machine)
+        pod_logs(machine),
+        service(machine, installation)
     );
     let (mut running, ids) = (running.unwrap_or_default(), ids.unwrap_or_default());
     running.retain(|server| is_own(&server.config));
@@ -42,12 +44,25 @@ pub async fn processes(
 
     let is_static_pod = installation.manifest_directory().is_some()
         || installation.distribution == Some(Distribution::Rke2);
+    // With RKE2 stopped there is no kubelet, so it is the service that has to be started.
+    if is_static_pod
+        && running.is_empty()
+        && let Some(mut service) = service.take_if(|service| service.state == ProcessState::Exited)
+    {
+        if let Some(log) = pod_logs.last() {
+            service.log = probe(file_tail(machine, &log.path).await);
+        }
+        return vec![service];
+    }
     if is_static_pod && let Some(log) = pod_logs.last() {
         let waiting = (
             ProcessState::Restarting,
             "Not running; the kubelet restarts it".to_owned(),
         );
-        let state = running.first().map_or(waiting, state_of);
+        let mut state = running.first().map_or(waiting, state_of);
+        if let Some(service) = &service {
+            state.1 += &format!("; {} is {}", service.name, service.state_text);
+        }
         let tail = file_tail(machine, &log.path).await;
         return vec![ProcessObservation {
             kind: ProcessKind::Pod,
@@ -57,57 +72,85 @@ pub async fn processes(
     }
 
     for server in &running {
-        let own_unit = server.unit.as_deref().map(|unit| [unit]);
-        let units = own_unit.as_ref().map_or(units(installation), |unit| unit);
-        let (unit, log) = journal(machine, units).await.unzip();
-        found.push(ProcessObservation {
-            id: Some(server.pid.to_string()),
-            ..process(
-                machine,
-                unit.unwrap_or("etcd"),
-                state_of(server),
-                &server.config,
-                log,
-            )
-        });
+        let Some(mut own) = service.take_if(|service| server.unit.as_ref() == Some(&service.name))
+        else {
+            let name = server.unit.as_deref().unwrap_or("etcd");
+            let log = journal_tail(machine, name).await;
+            found.push(ProcessObservation {
+                id: Some(server.pid.to_string()),
+                ..process(machine, name, state_of(server), &server.config, log)
+            });
+            continue;
+        };
+        if server.is_suspended {
+            (own.state, own.state_text) = state_of(server);
+        }
+        // `config-file` is still a flag if the file that the process was started with is gone.
+        if server.config.get("config-file").is_none() {
+            own.config = server.config.clone();
+        }
+        own.id = Some(server.pid.to_string());
+        found.push(own);
     }
-    // It is down, about to be restarted, or embedded in another program such as k3s.
+    // It is down, about to be restarted, or embedded in k3s.
     if running.is_empty()
-        && let Some((unit, log)) = journal(machine, units(installation)).await
+        && let Some(mut service) = service
     {
-        let state = (
-            ProcessState::Unknown,
-            format!("No separate etcd process; unit {unit}"),
-        );
-        found.push(process(
-            machine,
-            unit,
-            state,
-            &installation.config,
-            Some(log),
-        ));
+        if installation.distribution == Some(Distribution::K0s)
+            && service.state == ProcessState::Running
+        {
+            (service.state, service.state_text) = (
+                ProcessState::Restarting,
+                "Not running; k0s restarts it".to_owned(),
+            );
+        }
+        found.push(service);
     }
     found
 }
 
-fn units(installation: &Installation) -> &'static [&'static str] {
-    match installation.distribution {
-        Some(Distribution::Kubeadm) => &[],
-        Some(Distribution::Rke2) => &["rke2-server"],
-        Some(Distribution::K3s) => &["k3s"],
-        Some(Distribution::K0s) => &["k0scontroller"],
-        Some(Distribution::Canonical) => &["snap.k8s.etcd"],
-        _ => &["etcd", "etcd-member"],
-    }
+/// The installation's systemd unit, with its journal.
+async fn service(machine: &dyn Machine, installation: &Installation) -> Option<ProcessObservation> {
+    let names = [installation.unit.as_deref()?];
+    let (units, log) = tokio::join!(Unit::list(machine, &names), journal_tail(machine, names[0]));
+    let unit = units.ok()?.pop()?;
+    Some(ProcessObservation {
+        error: start_hazard(machine, installation, &unit)
+            .await
+            .map(str::to_owned),
+        config: installation.config.clone(),
+        log: probe(log),
+        ..unit.process(machine.name())
+    })
 }
 
-async fn journal<'a>(machine: &dyn Machine, units: &[&'a str]) -> Option<(&'a str, LogTail)> {
-    for unit in units {
-        if let Some(log) = journal_tail(machine, unit).await {
-            return Some((unit, log));
-        }
+/// Why health must not advise starting a stopped unit.
+async fn start_hazard(
+    machine: &dyn Machine,
+    installation: &Installation,
+    unit: &Unit,
+) -> Option<&'static str> {
+    if !unit.is_down() {
+        return None;
     }
-    None
+    if unit.has_drop_in(GUARD_DROP_IN) {
+        return Some("a drop-in blocks it, because its data may have been moved");
+    }
+    let distribution = installation
+        .distribution
+        .filter(|found| found.joins_itself())?;
+    let server = RancherServer::load(machine, distribution, Some(unit))
+        .await
+        .ok()?;
+    let keeps_data = machine
+        .exists(&server.path("server/db/etcd/member/wal"))
+        .await
+        && !machine
+            .exists(&server.path("server/db/etcd/tombstone"))
+            .await;
+    (!keeps_data && server.get("server").is_none()).then_some(
+        "it has no usable data and no `server` setting, so it would create a new, empty cluster",
+    )
 }
 
 /// An etcd container as Docker last stored it (moby, container/container.go). Whether it still

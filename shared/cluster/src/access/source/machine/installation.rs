@@ -15,6 +15,8 @@ pub struct Installation {
     pub distribution: Option<Distribution>,
     /// The file that it was recognized by.
     pub file: String,
+    /// The systemd unit that runs etcd, or the program that manages it.
+    pub unit: Option<String>,
     pub config: EtcdConfig,
     /// The paths of the CA, certificate and key for a client, if it uses TLS.
     pub(super) certificates: Option<[String; 3]>,

@@ -15,5 +15,5 @@ mod tests;
 
 pub use distributions::{Search, find_installation};
 pub use installation::Installation;
-pub use process::running_servers;
+pub use process::{RunningServer, running_servers};
 pub use survey::{Survey, survey};

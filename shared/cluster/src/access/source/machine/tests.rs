@@ -57,19 +57,16 @@ async fn each_distribution_is_recognized_while_etcd_is_down() {
         ("/d/server/db/etcd/config", CONFIG),
         "/d/server/tls/etcd/client.key",
     );
-    let k3s_unit = "ExecStart=/usr/local/bin/k3s \\\n    server \\\n\t'--data-dir' \\\n\t'/d' \\\n";
     let snap = "--advertise-client-urls=\"https://10.0.0.1:2379\"\n--trusted-ca-file=/ca\n--cert-file=/c\n--key-file=/k\n";
     let rke1_key = "/etc/kubernetes/ssl/kube-etcd-10-0-0-1-key.pem";
     #[rustfmt::skip]
-    let cases: [(Distribution, Files<'_>, &str); 12] = [
+    let cases: [(Distribution, Files<'_>, &str); 10] = [
         (Kubeadm, &[MANIFEST], "/etc/kubernetes/pki/etcd/healthcheck-client.key"),
         (Kubeadm, &[(MANIFEST.0, &minikube)], "/minikube/etcd/healthcheck-client.key"),
         (Rke2, &[(RKE2, CONFIG)], "/var/lib/rancher/rke2/server/tls/etcd/client.key"),
         (Rke2, &[moved, ("/etc/rancher/rke2/config.yaml", "data-dir: /old"),
                  ("/etc/rancher/rke2/config.yaml.d/50.yaml", r#"{"data-dir": "/d/"}"#)], moved_key),
-        (Rke2, &[moved, ("/etc/rancher/rke2/rke2.yaml", ""), ("/etc/default/rke2-server", "RKE2_DATA_DIR=/d")], moved_key),
         (K3s, &[(&RKE2.replace("rke2", "k3s"), CONFIG)], "/var/lib/rancher/k3s/server/tls/etcd/client.key"),
-        (K3s, &[moved, ("/etc/rancher/k3s/k3s.yaml", ""), ("/etc/systemd/system/k3s.service", k3s_unit)], moved_key),
         (Kubespray, &[("/etc/etcd.env", ENVIRONMENT)], "/peer.key"),
         (Etcdadm, &[("/etc/etcd/etcd.env", ENVIRONMENT)], "/peer.key"),
         (Canonical, &[("/var/snap/k8s/common/args/etcd", snap)], "/k"),

@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The settings of an RKE2 or k3s server. The two share the code that manages etcd.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, ErrorKind};
+
+use diagnosis::model::{Distribution, EtcdConfig};
+use serde_json::Value;
+
+use super::command::{Command, file_name};
+use super::syntax::variable;
+use super::{Unit, UnitError};
+use crate::access::parse_config_file;
+use crate::machine::Machine;
+
+/// The settings that can come from a variable such as `K3S_URL`.
+const VARIABLES: [(&str, &str); 7] = [
+    ("server", "URL"),
+    ("token", "TOKEN"),
+    ("token-file", "TOKEN_FILE"),
+    ("data-dir", "DATA_DIR"),
+    ("config", "CONFIG_FILE"),
+    ("cluster-reset", "CLUSTER_RESET"),
+    ("datastore-endpoint", "DATASTORE_ENDPOINT"),
+];
+
+/// Where a setting is made. A greater source overrides a lesser one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    Environment,
+    File(String),
+    Flag,
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Environment => "the unit's environment",
+            Self::File(path) => path,
+            Self::Flag => "the unit's ExecStart=",
+        })
+    }
+}
+
+/// What the next start of an RKE2 or k3s server would use. It has no `Debug`, because it holds the token.
+#[derive(Clone)]
+pub struct RancherServer {
+    pub distribution: Distribution,
+    /// `config.yaml.d`.
+    pub drop_in_directory: String,
+    settings: Vec<(String, String, Source)>,
+}
+
+impl RancherServer {
+    /// Reads the configuration files and, if the server has a unit, its flags and environment.
+    pub async fn load(
+        machine: &dyn Machine,
+        distribution: Distribution,
+        unit: Option<&Unit>,
+    ) -> Result<Self, UnitError> {
+        let mut server = Self::with_defaults(distribution);
+        let program = server.program();
+        if let Some(unit) = unit {
+            let Command { words, environment } = Command::load(machine, unit).await?;
+            if !matches!(&words[..], [binary, role, ..] if file_name(binary) == program && role == "server")
+            {
+                return Err(UnitError::new(
+                    "ExecStart=",
+                    format!("does not run `{program} server`"),
+                ));
+            }
+            for (key, name) in VARIABLES {
+                if let Some(value) =
+                    variable(&environment, &format!("{}_{name}", program.to_uppercase()))
+                {
+                    server.set(key, value, Source::Environment);
+                }
+            }
+            let mut words = words.iter().map(String::as_str).peekable();
+            while let Some(flag) = words.find(|word| word.starts_with('-')) {
+                let (key, value) = flag.split_once('=').unwrap_or_else(|| {
+                    (
+                        flag,
+                        words
+                            .next_if(|next| flag.ends_with("-arg") || !next.starts_with('-'))
+                            .unwrap_or("true"),
+                    )
+                });
+                server.set(key.trim_start_matches('-'), value, Source::Flag);
+            }
+        }
+        let main = server.get("config").map_or_else(
+            || format!("/etc/rancher/{program}/config.yaml"),
+            str::to_owned,
+        );
+        server.drop_in_directory = format!("{main}.d");
+        let mut names = optional(
+            &server.drop_in_directory,
+            machine.list(&server.drop_in_directory).await,
+        )?;
+        names.retain(|name| {
+            [".yaml", ".yml"]
+                .iter()
+                .any(|end| name.to_lowercase().ends_with(end))
+        });
+        for path in
+            std::iter::once(main.clone()).chain(names.iter().map(|name| format!("{main}.d/{name}")))
+        {
+            let text = optional(&path, machine.read_text(&path).await)?;
+            // The parser's own message would quote the file, and with it the token.
+            let entries: Option<BTreeMap<String, Value>> =
+                serde_saphyr::from_str(text.trim_start_matches('\u{feff}'))
+                    .map_err(|_| UnitError::new(&path, "is not a valid YAML mapping"))?;
+            for (key, value) in entries.unwrap_or_default() {
+                let value = match value {
+                    Value::String(text) => text,
+                    Value::Null => String::new(),
+                    other => other.to_string(),
+                };
+                server.set(
+                    key.trim_end_matches('+'),
+                    &value,
+                    Source::File(path.clone()),
+                );
+            }
+        }
+        Ok(server)
+    }
+
+    /// A server without any settings.
+    pub(crate) fn with_defaults(distribution: Distribution) -> Self {
+        Self {
+            distribution,
+            drop_in_directory: String::new(),
+            settings: Vec::new(),
+        }
+    }
+
+    fn set(&mut self, key: &str, value: &str, source: Source) {
+        let key = match key {
+            "s" => "server",
+            "t" => "token",
+            "d" => "data-dir",
+            "c" => "config",
+            other => other,
+        };
+        self.settings
+            .push((key.to_owned(), value.to_owned(), source));
+    }
+
+    /// `rke2` or `k3s`.
+    pub fn program(&self) -> String {
+        self.distribution.name().to_lowercase()
+    }
+
+    /// Every value that is given for a setting, overridden or not.
+    pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &Source)> {
+        let matching = self.settings.iter().filter(move |(name, ..)| name == key);
+        matching.map(|(_, value, source)| (value.as_str(), source))
+    }
+
+    /// The value in effect, which can be empty, and its source.
+    pub fn setting(&self, key: &'static str) -> Option<(&str, &Source)> {
+        self.occurrences(key).max_by_key(|(_, source)| *source)
+    }
+
+    /// The value in effect, unless it is empty.
+    pub fn get(&self, key: &'static str) -> Option<&str> {
+        self.setting(key)
+            .map(|(value, _)| value)
+            .filter(|value| !value.is_empty())
+    }
+
+    /// A path below `data-dir`.
+    pub fn path(&self, relative: &str) -> String {
+        match self.get("data-dir") {
+            Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),
+            None => format!("/var/lib/rancher/{}/{relative}", self.program()),
+        }
+    }
+
+    /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,
+    /// the newest moved copy still identifies the member.
+    pub async fn etcd_config(&self, machine: &dyn Machine) -> Option<EtcdConfig> {
+        let directory = self.path("server/db");
+        let mut names = machine.list(&directory).await.ok()?;
+        names.retain(|name| name.starts_with("etcd.before-") || name.starts_with("etcd-backup-"));
+        names.push("etcd".to_owned());
+        while let Some(name) = names.pop() {
+            let text = machine
+                .read_text(&format!("{directory}/{name}/config"))
+                .await
+                .unwrap_or_default();
+            let Some(mut config) = parse_config_file(&format!("{directory}/etcd/config"), &text)
+            else {
+                continue;
+            };
+            // The advertised peer URL is only needed, and written, for the first start.
+            let mut listeners = config
+                .get("listen-peer-urls")
+                .unwrap_or_default()
+                .split(',');
+            let is_external = |url: &&str| {
+                url.contains("//") && !url.contains("//127.") && !url.contains("[::1]")
+            };
+            if let Some(url) = listeners.find(is_external).map(str::to_owned) {
+                config
+                    .flags
+                    .entry("initial-advertise-peer-urls".to_owned())
+                    .or_insert(url);
+            }
+            return Some(config);
+        }
+        None
+    }
+
+    /// What identifies the member if no generated configuration is left: the node's name and its
+    /// address, which by default is that of the default route.
+    pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
+        let host = machine
+            .read_text("/proc/sys/kernel/hostname")
+            .await
+            .unwrap_or_default();
+        let mut flags = vec![format!(
+            "--name={}",
+            self.get("node-name").unwrap_or(host.trim())
+        )];
+        let addresses = match self.get("node-ip") {
+            Some(configured) => configured.to_owned(),
+            None => {
+                let script = "ip -o -4 address show $(ip route show default | grep -o -m1 'dev [^ ]*' || echo dev -)";
+                let output = machine.run(&["sh", "-c", script]).await.unwrap_or_default();
+                String::from_utf8_lossy(&output.stdout).into_owned()
+            }
+        };
+        let mut addresses = addresses.split([',', '"', ' ', '/']);
+        if let Some(address) = addresses.find_map(|text| text.parse().ok()) {
+            for (flag, port) in [
+                ("advertise-client-urls", 2379),
+                ("initial-advertise-peer-urls", 2380),
+            ] {
+                flags.push(format!(
+                    "--{flag}=https://{}",
+                    std::net::SocketAddr::new(address, port)
+                ));
+            }
+        }
+        EtcdConfig::from_command(flags.iter().map(String::as_str), [])
+    }
+}
+
+fn optional<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
+    match read {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(UnitError::unreadable(path, &error))
+        }
+        other => Ok(other.unwrap_or_default()),
+    }
+}
