@@ -4,6 +4,7 @@
 //! replacement only if this list is empty. Replace adds only what it finds on the node.
 
 mod cluster;
+mod procedure;
 pub(crate) mod quorum;
 mod target;
 
@@ -141,7 +142,12 @@ impl<'a> Candidate<'a> {
     pub fn adds_learner(&self) -> bool {
         let is_safe = self.versions().next().is_some()
             && !self.versions().any(|v| UNSAFE_LEARNERS.contains(v));
-        (is_safe && !self.no_learner) || (self.unsafe_learner && self.other_voters().count() == 1)
+        self.view
+            .observation
+            .distribution()
+            .is_some_and(crate::model::Distribution::joins_itself)
+            || (is_safe && !self.no_learner)
+            || (self.unsafe_learner && self.other_voters().count() == 1)
     }
 
     /// A complete etcdctl command for a survivor.

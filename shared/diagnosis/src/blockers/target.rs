@@ -33,7 +33,7 @@ fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
         _ => return None,
     };
     let sentence = format!("member {} {state}", member.label());
-    let remedy = "Find out what is wrong before you replace it.";
+    let remedy = "Check that you named the right member. The health report shows which members have problems.";
     Some(Refusal::new(RefusalId::TargetHealthy, sentence, remedy).with(candidate.health_command()))
 }
 
@@ -55,7 +55,9 @@ fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
         RefusalId::NotTheMember,
     );
     let (name, urls) = (&entry.name, target.peer_urls.join(","));
-    if entry.is_started() && *name != target.name {
+    let distribution = candidate.view.observation.distribution();
+    let is_renamed = distribution.is_some_and(|found| found.is_same_node(name, &target.name));
+    if entry.is_started() && *name != target.name && !is_renamed {
         let sentence = format!(
             "the process at {urls} is named \"{}\", but the member there is \"{name}\"",
             target.name

@@ -260,6 +260,12 @@ refusals! {
     CannotRecoverHere "cannot-recover-here":
         "recovery does not support this member's setup",
         "The recovery could fail after it has stopped the members.";
+    UnitNotUnderstood "unit-not-understood":
+        "the member's systemd unit has a setting that cannot be interpreted with certainty",
+        "The wrong data could be moved, or the new member could start with settings that create another cluster.";
+    JoinServer "join-server":
+        "an RKE2 or k3s server cannot be pointed at a healthy peer, or has no token",
+        "Without its data, the server would fail to join or would create a new, empty cluster.";
     Unfinished "unfinished":
         "cleanup was requested during an unfinished replacement",
         "The old data may still be needed.";

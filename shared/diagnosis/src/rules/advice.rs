@@ -6,9 +6,7 @@ use base::shell::quote;
 use etcd_logs::MemberState;
 
 use crate::blockers::Candidate;
-use crate::model::{
-    Distribution, Finding, ProcessKind, ProcessState, Refusal, RefusalId, Version, Via,
-};
+use crate::model::{Distribution, Finding, ProcessState, Refusal, RefusalId, Version, Via};
 use crate::view::{ClusterView, MemberView, Target, labels};
 
 /// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
@@ -39,7 +37,7 @@ impl<'a> ClusterView<'a> {
         let commands = match blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
-                Some((text, commands)) if self.own_procedure(member).is_none() => {
+                Some((text, commands)) if candidate.managed_by().is_none() => {
                     finding.remedy.text = text;
                     commands
                 }
@@ -60,8 +58,10 @@ impl<'a> ClusterView<'a> {
                 }
             },
         };
-        if let Some(procedure) = self.own_procedure(member) {
-            return finding.remedied(procedure);
+        if let Some(procedure) = candidate.procedure() {
+            return finding
+                .remedied(procedure.text)
+                .with_commands(procedure.commands);
         }
         if self.needs_ssh(member) {
             if self.node_fails_with(member) {
@@ -132,6 +132,13 @@ impl<'a> ClusterView<'a> {
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.seen.process.is_none(),
+            _ if self
+                .observation
+                .distribution()
+                .is_some_and(Distribution::joins_itself) =>
+            {
+                true
+            }
             _ => member.seen.process.is_none() || self.node_fails_with(member),
         }
     }
@@ -143,44 +150,6 @@ impl<'a> ClusterView<'a> {
         self.observation.distribution() == Some(Distribution::Kubeadm)
             && version >= Some(KUBELET_LOCAL_MODE)
             && member.seen.node.is_some()
-    }
-
-    /// The procedure of a distribution that manages etcd itself.
-    fn own_procedure(&self, member: &MemberView<'_>) -> Option<String> {
-        let process = member.seen.process.as_ref();
-        if process
-            .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed())
-        {
-            return None;
-        }
-        // Without data, a server that names no other server bootstraps (k3s pkg/etcd/etcd.go).
-        let rancher = |name: &str, port: u16, stop: &str, unit: &str| {
-            format!(
-                "Rejoin the server:\n1. Check that /etc/rancher/{name}/config.yaml has `server: \
-                 https://ANOTHER_SERVER:{port}`, the cluster's `token` and no `cluster-init`. \
-                 Otherwise the next start makes a new, empty cluster.\n2. Run `{stop}` on the \
-                 node.\n3. Run `etcdctl member remove {}` on another server.\n4. Move \
-                 /var/lib/rancher/{name}/server/db/etcd aside and start {unit}.",
-                member.id()
-            )
-        };
-        Some(match self.observation.distribution()? {
-            Distribution::Rke2 => rancher("rke2", 9345, "rke2-killall.sh", "rke2-server"),
-            Distribution::K3s => rancher("k3s", 6443, "systemctl stop k3s", "k3s"),
-            Distribution::Kops => "Move the data on the member's volume aside and restart \
-                                   etcd-manager on that node."
-                .to_owned(),
-            Distribution::Operator => {
-                "Delete the pod and its volume claim, as the documentation of its operator or \
-                 chart describes."
-                    .to_owned()
-            }
-            Distribution::Kubeadm | Distribution::Kubespray | Distribution::Rke1 => return None,
-            other => format!(
-                "{} manages this member. Follow its procedure for replacing an etcd member.",
-                other.name()
-            ),
-        })
     }
 }
 

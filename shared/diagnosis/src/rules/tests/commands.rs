@@ -176,6 +176,7 @@ fn a_name_from_the_cluster_is_one_word_of_the_command() {
 fn broken(source: Distribution) -> Finding {
     let mut observation = cluster(3);
     in_pods(&mut observation, source);
+    observation.access.via = crate::model::Via::Endpoints;
     crash_loop(
         at(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
@@ -190,12 +191,9 @@ fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() 
         commands.any(|command| command.contains("etcd-replace"))
     };
     assert!(ours(&broken(Distribution::Kubeadm)));
+    assert!(broken(Distribution::Rke2).remedy.commands[0].ends_with("--ssh '{address}'"));
     for (source, words) in [
-        (
-            Distribution::Rke2,
-            "the next start makes a new, empty cluster",
-        ),
-        (Distribution::OpenShift, "its procedure"),
+        (Distribution::OpenShift, "etcd operator"),
         (Distribution::Operator, "volume claim"),
     ] {
         let finding = broken(source);
