@@ -47,6 +47,9 @@ pub fn plan(plan: &Plan) -> String {
         survived(plan.tolerance.meanwhile),
         survived(plan.tolerance.after),
     );
+    for note in &plan.notes {
+        let _ = writeln!(out, "Note: {note}");
+    }
     let count = plan.steps.len();
     for (number, planned) in plan.steps.iter().enumerate() {
         let number = number + 1;

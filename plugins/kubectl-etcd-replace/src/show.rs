@@ -66,6 +66,9 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
         survived(plan.tolerance.meanwhile),
         survived(plan.tolerance.after),
     ));
+    for note in &plan.notes {
+        text.push_str(&format!("Note: {note}\n\n"));
+    }
     for (number, planned) in plan.steps.iter().enumerate() {
         let name = Style::Heading.paint(format!("{:<11}", planned.step.to_string()));
         if planned.is_done {

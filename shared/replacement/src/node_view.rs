@@ -58,6 +58,10 @@ pub struct NodeView {
     pub forbidden: Vec<String>,
     /// The record of an unfinished run that lies beside the data.
     pub record: Option<RunRecord>,
+    /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
+    pub joins_itself: bool,
+    /// What the user should know before agreeing to the plan.
+    pub notes: Vec<String>,
 }
 
 /// Words for a kind of node: what runs etcd there and how a person changes it.
@@ -75,6 +79,8 @@ pub struct NodeWords {
     pub certificates: String,
     /// What helps where the node does not start it; empty where the tool itself does.
     pub not_started: String,
+    /// How the new member is started, if its definition is not simply re-created.
+    pub recreate: Option<String>,
 }
 
 /// By the runtime's word.

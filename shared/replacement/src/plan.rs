@@ -46,6 +46,9 @@ pub struct Plan {
     pub removed_settings: Vec<String>,
     /// Voters that may still fail, now and until the new member is promoted.
     pub tolerance: Tolerance,
+    /// What the user should know before agreeing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The steps.
     pub steps: Vec<PlannedStep>,
     /// What stands against it.
@@ -138,6 +141,7 @@ pub fn plan(
         initial_cluster: state.initial_cluster(options),
         removed_settings: state.node.forbidden.clone(),
         tolerance: tolerances(&state.candidate(options)),
+        notes: state.node.notes.clone(),
         steps,
         refusals: refusals::check(state, options),
     }

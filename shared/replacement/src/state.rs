@@ -290,15 +290,16 @@ impl ReplacementState {
         self.node.has_current
             && self.node.forbidden.is_empty()
             && settings.get("initial-cluster-state") == Some("existing")
-            && settings
-                .get("initial-cluster")
-                .is_some_and(|list| parts(list) == parts(&initial_cluster(&self.listing())))
+            && (self.node.joins_itself
+                || settings
+                    .get("initial-cluster")
+                    .is_some_and(|list| parts(list) == parts(&initial_cluster(&self.listing()))))
     }
 
     /// Whether the target is past the add: its entry is there to be joined (or is joined), and no
     /// old data is in its way.
     pub fn is_joining(&self) -> bool {
-        self.entry().is_some()
+        (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()
             && (self.data_is_clear() || self.data_is_the_entrys())
     }

@@ -30,6 +30,12 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Foun
         .iter()
         .filter(|member| is_meant(member, observation, name))
         .collect();
+    if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
+        matching.extend(members.iter().filter(|member| {
+            let own = target_of(member, member.process.as_ref()).name;
+            distribution.is_same_node(&own, name) || distribution.is_same_node(name, &own)
+        }));
+    }
     // What only lies on the node and says of no member that it is one (a backup's container, a
     // helper that a killed run left) does not make the node's name ambiguous.
     if matching.len() > 1 {

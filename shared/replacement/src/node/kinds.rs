@@ -4,13 +4,14 @@ use base::error::{Kind, ShownError};
 use diagnosis::model::RefusalId;
 
 use super::docker::Docker;
+use super::service::SystemdService;
 use super::static_pod::StaticPod;
 use super::{MemberManager, NodeKind, Opening, not_ours};
 use crate::options::Options;
 use crate::refusals::Refusal;
 
 /// Every kind of node, in the order in which they are asked.
-pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod];
+pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
 
 /// A node, or why there is none to work on.
 pub enum Opened {
@@ -55,20 +56,19 @@ fn unreachable(opening: &Opening<'_>, options: &Options) -> Refusal {
     let strays = strays(opening);
     if !strays.is_empty() {
         why.push_str(&format!(
-            "; what was seen has no member's name or URL: {}",
+            "; these processes match no member's name or URL: {}",
             strays.join(", ")
         ));
     }
     // A list that no majority stands behind is no ground for removing anything.
     let is_current = opening.observation.has_current_list();
     let gone = if opening.is_healthy() {
-        "the member itself is healthy: there is nothing to replace"
+        "The member itself is healthy, so there is nothing to replace."
     } else if is_current {
-        "where the machine is gone for good, and only there, remove the member and let the distribution \
-         join it again (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray, \
-         `kubeadm join --control-plane` for kubeadm)"
+        "Only if the machine is gone for good, remove the member and join a new node with your \
+         installer, for example with `rke up` or `kubeadm join --control-plane`."
     } else {
-        "until a majority of the members answers, remove, replace and wipe nothing"
+        "Do not remove, replace or wipe anything until a majority of the members responds."
     };
     let rights = notes.contains("403 Forbidden").then(|| {
         // Roles are printed for whoever may grant them.
@@ -77,8 +77,8 @@ fn unreachable(opening: &Opening<'_>, options: &Options) -> Refusal {
     let removal = opening.removal();
     Refusal::new(
         RefusalId::NodeUnreachable,
-        format!("nothing shows the etcd process of \"{named}\", which may still run{why}"),
-        format!("{WAYS}; {gone}"),
+        format!("cannot find the etcd process of \"{named}\", which may still run{why}"),
+        format!("{WAYS}\n{gone}"),
     )
     .with(
         std::iter::once(options.health_command())
@@ -101,6 +101,8 @@ fn strays(opening: &Opening<'_>) -> Vec<String> {
 }
 
 /// How else a node can be reached.
-const WAYS: &str = "name the node's engine with `--docker-host ssh://root@ADDRESS`, point the \
-                    kubeconfig at another API server where this one does not answer, or work on the \
-                    node itself with `--via local`";
+const WAYS: &str = "Reach the node in another way:\n\
+                    - Log in to it with `--ssh USER@ADDRESS`.\n\
+                    - Run this command on the node with `--via local`.\n\
+                    - If etcd is a Docker container, name its engine with `--docker-host`.\n\
+                    - If this API server is down, point the kubeconfig at another one.";

@@ -12,6 +12,7 @@ mod last_words;
 mod manager;
 mod not_ours;
 mod runtime;
+mod service;
 mod settings_text;
 mod static_pod;
 mod transport;

@@ -17,7 +17,7 @@ use crate::node::{NewStart, NodeStep};
 use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::patience::Patience;
-use crate::state::ReplacementState;
+use crate::state::{ProcessState, ReplacementState};
 
 /// How many seconds and times an add is tried again: after a removal the survivors need some seconds
 /// until every connection counts as lasting (etcd's HealthInterval is 5 s).
@@ -33,7 +33,7 @@ impl Step for Add {
     }
 
     fn is_done(&self, state: &ReplacementState, _: &Facts, _: &Options) -> bool {
-        state.entry().is_some() && state.id_to_remove().is_none()
+        state.node.joins_itself || (state.entry().is_some() && state.id_to_remove().is_none())
     }
 
     fn describe(&self, PlanInput { state, options, .. }: PlanInput<'_>) -> StepText {
@@ -121,6 +121,13 @@ impl Step for Recreate {
             initial_cluster: state.initial_cluster(options),
             removed: state.node.forbidden.clone(),
         };
+        if let Some(effect) = state.node.words.recreate.clone() {
+            let commands = node.commands(NodeStep::Recreate {
+                new: &new,
+                stamp: &facts.stamp,
+            });
+            return StepText { effect, commands };
+        }
         if state.definition_is_new() {
             return StepText {
                 effect: format!(
@@ -237,6 +244,8 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
                     Err(other) => return Err(other),
                 }
             }
+            // The server has yet to add itself, or tries again after its leader dropped the learner.
+            None if context.state.node.joins_itself => stop_if_separate(context).await?,
             None if is_current => {
                 return Err(StepFailure::failed(
                     "the new member is no longer in the member list",
@@ -284,6 +293,22 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
     }
 }
 
+/// Stops a server that created its own cluster instead of joining, before clients write to it.
+async fn stop_if_separate(context: &Context<'_>) -> Result<(), StepFailure> {
+    if context.state.process_state() != ProcessState::RunningForeign {
+        return Ok(());
+    }
+    context.still_ours().await?;
+    context.node.stop().await?;
+    let error = ShownError::failed(format!(
+        "{} created a separate cluster and was stopped",
+        context.state.node.place
+    ));
+    Err(error
+        .hinted("Check its `server` setting before you resume.")
+        .into())
+}
+
 /// Whether the cluster has a quorum, or gets it by what is awaited: the start of a voter.
 fn may_have_quorum(state: &ReplacementState) -> bool {
     let awaits_vote = state
@@ -295,7 +320,10 @@ fn may_have_quorum(state: &ReplacementState) -> bool {
 /// What the new member has yet to do.
 pub(crate) fn awaited(state: &ReplacementState) -> String {
     let Some(entry) = state.entry() else {
-        return "waiting for a leader".to_owned();
+        return match state.node.joins_itself {
+            true => "waiting for the server to add itself".to_owned(),
+            false => "waiting for a leader".to_owned(),
+        };
     };
     if !entry.is_started() {
         return "waiting for the new member to start".to_owned();

@@ -171,6 +171,8 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             restart_policy: "always".to_owned(),
             forbidden: Vec::new(),
             record: None,
+            joins_itself: false,
+            notes: Vec::new(),
         },
         foreign_lock: None,
         ca: None,

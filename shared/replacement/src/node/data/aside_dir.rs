@@ -223,6 +223,7 @@ mod tests {
             origin: "/var/lib/etcd".to_owned(),
         };
         let places = Places {
+            is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),

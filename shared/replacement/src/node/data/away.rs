@@ -67,7 +67,7 @@ pub async fn copy_away(
     let mut copied = Vec::new();
     for (stamp, loads) in loads(runner, places, since).await? {
         if let Some(member) = loads.iter().find(|load| load.name == names::IN_COPY[0]) {
-            hold_aside(runner, &database(member)).await?;
+            hold_aside(runner, &places.inside(&member.from, "snap/db")).await?;
         }
         let whole = aside.copy(&stamp);
         let stat = check(runner.place(), runner.run(&["stat", &whole], None).await?)?;
@@ -136,7 +136,7 @@ pub async fn remove_copied(
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    files.push((stat.path == database(load), task));
+                    files.push((stat.path == places.inside(&load.from, "snap/db"), task));
                 }
             }
         }
@@ -186,11 +186,6 @@ pub async fn copies(
         }
     }
     Ok(found)
-}
-
-/// Where the database lies in a load.
-fn database(load: &Load) -> String {
-    format!("{}/snap/db", load.from)
 }
 
 /// Everything that this run has set aside beside the data, by its stamps.

@@ -160,6 +160,7 @@ impl Scene {
         }
         fs::create_dir(path("there")).unwrap();
         let places = Places {
+            is_nested: false,
             data_dir: path("data"),
             wal_dir: Some(path("data/wal")),
             certificates: Vec::new(),

@@ -146,9 +146,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
                     .map(|p| p.trim_end_matches('/'));
                 if stat.path.starts_with(&format!("{member}/")) {
                     seen.view.disk_bytes += stat.disk_bytes;
-                } else if parent == Some(places.data_dir.as_str())
-                    && names::is_aside(name, "member")
-                {
+                } else if names::is_aside(&stat.path, &member) {
                     seen.view.set_aside.push(stat.path.clone());
                 }
                 if let Some((folder, base)) = places
@@ -303,6 +301,7 @@ mod tests {
     #[test]
     fn obstacles_are_read_from_the_helpers_lines() {
         let places = Places {
+            is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),

@@ -36,6 +36,8 @@ fn default_data_dir(config: &EtcdConfig) -> String {
 pub struct Places {
     /// `--data-dir`.
     pub data_dir: String,
+    /// Whether etcd's data directory is `data_dir/etcd` and is set aside whole, as on RKE2 and k3s.
+    pub is_nested: bool,
     /// A separate `--wal-dir`; none where the log lies inside `member/`, as it does by default.
     pub wal_dir: Option<String>,
     /// Setting and path of the certificates that etcd shows to others; never a key.
@@ -65,14 +67,23 @@ impl Places {
         Self {
             wal_dir: wal.map(absolute).filter(is_separate),
             data_dir,
+            is_nested: false,
             certificates: certificate_paths(config),
             aside: None,
         }
     }
 
-    /// `member/`.
+    /// The directory that is set aside: `member/`, or the one that contains it.
     pub fn member(&self) -> String {
-        format!("{}/member", self.data_dir)
+        self.beside(if self.is_nested { "etcd" } else { "member" })
+    }
+
+    /// A path below `member/`, given [`Self::member`] or its name after it was set aside.
+    pub(super) fn inside(&self, directory: &str, path: &str) -> String {
+        format!(
+            "{directory}{}/{path}",
+            if self.is_nested { "/member" } else { "" }
+        )
     }
 
     /// A file of ours beside the data.
@@ -82,14 +93,14 @@ impl Places {
 
     /// The database.
     pub fn database(&self) -> String {
-        format!("{}/member/snap/db", self.data_dir)
+        self.inside(&self.member(), "snap/db")
     }
 
     /// The folder of the write-ahead log.
     pub fn wal(&self) -> String {
         self.wal_dir
             .clone()
-            .unwrap_or_else(|| format!("{}/member/wal", self.data_dir))
+            .unwrap_or_else(|| self.inside(&self.member(), "wal"))
     }
 
     /// What has to be set aside: `member/`, and a separate WAL.

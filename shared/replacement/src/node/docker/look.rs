@@ -41,6 +41,8 @@ impl DockerNode {
             restart_policy: String::new(),
             forbidden: Vec::new(),
             record: None,
+            joins_itself: false,
+            notes: Vec::new(),
         };
         let Some(inspect) = found.template().cloned() else {
             return Ok(seen);

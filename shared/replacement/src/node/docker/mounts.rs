@@ -224,6 +224,7 @@ mod tests {
             subpath: String::new(),
         };
         let places = |certificate: &str| Places {
+            is_nested: false,
             data_dir: "/etcd".to_owned(),
             wal_dir: None,
             certificates: vec![("cert-file".to_owned(), certificate.to_owned())],

@@ -11,6 +11,7 @@ use crate::node_view::{NodeWords, Obstacle};
 pub fn words(container: &str) -> NodeWords {
     NodeWords {
         process: "container".to_owned(),
+        recreate: None,
         change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
         unfreeze: format!("docker unpause {container}"),
         missing: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"

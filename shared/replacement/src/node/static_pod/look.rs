@@ -46,6 +46,8 @@ impl StaticPodNode {
             restart_policy: String::new(),
             forbidden: Vec::new(),
             record: None,
+            joins_itself: false,
+            notes: Vec::new(),
         };
         view.obstacles
             .extend(self.watch.obstacle(&manifests.api_servers).await);
@@ -186,6 +188,7 @@ fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
 fn words() -> NodeWords {
     NodeWords {
         process: "static pod".to_owned(),
+        recreate: None,
         change_image: format!("edit `image` in {}", names::of_kubelet(names::FILE)),
         unfreeze: "kill -CONT its process, or unpause its container, on the node".to_owned(),
         missing: format!(

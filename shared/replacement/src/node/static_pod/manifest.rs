@@ -110,6 +110,7 @@ impl Manifest {
             Some((setting.clone(), on_node))
         });
         let places = Places {
+            is_nested: false,
             data_dir,
             wal_dir,
             certificates: certificates.collect(),

@@ -111,6 +111,7 @@ mod tests {
         };
         let folder = tempfile::tempdir().unwrap();
         let places = Places {
+            is_nested: false,
             data_dir: folder.path().display().to_string(),
             wal_dir: None,
             certificates: Vec::new(),

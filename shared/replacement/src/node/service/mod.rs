@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Members that systemd runs: the etcd binary itself, or an RKE2 or k3s server.
+//!
+//! The operator's files are never edited. A guard drop-in blocks the unit from the stop until the
+//! new start, and a join drop-in holds what that start needs. Both are in `/etc`, so they survive
+//! a reboot, and they show how far an interrupted replacement got.
+
+mod checks;
+mod control;
+mod drop_ins;
+mod kind;
+mod manager;
+mod rancher;
+mod service_type;
+mod view;
+
+pub use kind::SystemdService;
