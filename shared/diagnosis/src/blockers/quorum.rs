@@ -79,9 +79,8 @@ impl ClusterView<'_> {
                    (2380)."
                 .to_owned(),
             names => format!(
-                "Bring back {names} with the existing data. The quorum returns when {} members \
-                 are running.",
-                self.quorum.quorum
+                "Bring back {names} with the existing data. The quorum returns when a majority of the \
+                 members is running."
             ),
         };
         if self.quorum.unknown_voters >= self.quorum.quorum {

@@ -81,7 +81,7 @@ fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     if parts.is_empty() {
         let worst = findings.first().map_or("", |f| f.title.as_str());
         return format!(
-            "every voting member answers, but {worst}; {}",
+            "all voting members respond, but {worst}; {}",
             survives(view)
         );
     }
@@ -96,7 +96,7 @@ fn quorum_lost(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
     let alive = voters_where(view, |m| m.is_own);
     let mut text = format!(
-        "quorum is lost: {} of {} voting members answer, and {} must agree; etcd rejects writes",
+        "{} of {} voting members responded, and a quorum needs {}; etcd rejects writes",
         alive.len(),
         quorum.voters,
         quorum.quorum

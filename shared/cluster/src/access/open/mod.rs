@@ -316,7 +316,7 @@ impl Opener {
         let way = api::open(&self.settings, &target, &found, tls).await?;
         self.notes.extend(way.notes);
         let source = format!(
-            "{}, by the Kubernetes API at {}",
+            "{}, found through the Kubernetes API at {}",
             found.etcd.what, found.observation.server
         );
         let kubernetes = Some(ready(Arrival::Found(found.observation)));

@@ -12,7 +12,7 @@ pub(crate) const FAMILY: Family = Family {
 
 pub(crate) const NOSPACE: Rule = Rule {
     id: "alarm-nospace",
-    title: "NOSPACE alarm: etcd rejects writes",
+    title: "etcd rejects writes because of a NOSPACE alarm",
     severity: Severity::Critical,
     // It stops the whole cluster: whatever else is wrong with that member must not hide it.
     rank: rank::OWN + 8,
@@ -101,7 +101,9 @@ fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
         .with_commands(
             members
                 .iter()
-                .map(|m| run.etcdctl_command(m.seen, "defrag")),
+                // etcdctl gives up after 5 s by default while the member continues, so the next
+                // command would block a second member.
+                .map(|m| run.etcdctl_command(m.seen, "--command-timeout=10m defrag")),
         );
     if view.alarms().iter().any(|a| a.kind == AlarmKind::Corrupt) && !view.data_is_equal() {
         return finding.remedied(

@@ -38,7 +38,10 @@ const EXPIRING: Rule = Rule {
     condition: "less than 30 days left: warning; less than 7 days: degraded",
     authority: "kubeadm and RKE issue for a year; OpenShift SignerCAExpiration",
     meaning: "After it expires, new connections to this member fail.",
-    remedy: "Renew it (kubeadm certs renew, rke cert rotate, rke2 or k3s certificate rotate).",
+    remedy: "Renew it with your distribution's tool:\n\
+             - On kubeadm, use `kubeadm certs renew`.\n\
+             - On RKE1, use `rke cert rotate`.\n\
+             - On RKE2 or k3s, use `rke2 certificate rotate` or `k3s certificate rotate`.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 const NOT_YET: Rule = Rule {

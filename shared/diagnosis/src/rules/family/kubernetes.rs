@@ -102,7 +102,10 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
     Some(
         WITH_MEMBER
             .finding(member.subject(), cause)
-            .shown_by(format!("node {}", node.name), "Ready is Unknown")
+            .shown_by(
+                format!("node {}", node.name),
+                "the Ready condition is Unknown",
+            )
             .remedied(remedy)
             .with_command(view.commands().over_ssh("kubectl etcd-health")),
     )
@@ -111,8 +114,14 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
 fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     let (text, cause) = match node.ready {
         Some(true) => return None,
-        Some(false) => ("Ready is False", "its kubelet reports a problem"),
-        None => ("Ready is Unknown", "its kubelet has stopped reporting"),
+        Some(false) => (
+            "the Ready condition is False",
+            "its kubelet reports a problem",
+        ),
+        None => (
+            "the Ready condition is Unknown",
+            "its kubelet has stopped reporting",
+        ),
     };
     Some(
         NOT_READY

@@ -51,7 +51,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut finding = LOST.finding(
         Subject::Cluster,
         format!(
-            "{alive} of {} voting members answer, and a quorum needs {} that can reach each other",
+            "{alive} of {} voting members responded, and a quorum needs {} that can reach each other",
             quorum.voters, quorum.quorum
         ),
     );

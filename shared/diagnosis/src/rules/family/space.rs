@@ -70,7 +70,7 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
         .shown_by(
             format!("status of {}", member.label()),
             format!(
-                "{} of {} ({:.1} %; quota {whose}), {} in use",
+                "size {}, quota {} ({whose}), {:.1} % full, {} in use",
                 human_bytes(status.db_size_bytes),
                 human_bytes(quota),
                 share * 100.0,

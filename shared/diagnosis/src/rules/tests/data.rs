@@ -126,9 +126,9 @@ fn nospace_says_how_to_win_space_with_the_leader_last() {
         commands,
         &[
             etcdctl(2, "compact 1000"),
-            etcdctl(2, "defrag"),
-            etcdctl(3, "defrag"),
-            etcdctl(1, "defrag"),
+            etcdctl(2, "--command-timeout=10m defrag"),
+            etcdctl(3, "--command-timeout=10m defrag"),
+            etcdctl(1, "--command-timeout=10m defrag"),
             etcdctl(1, "alarm disarm"),
         ]
     );
