@@ -93,7 +93,10 @@ pub(crate) fn survived(tolerance: i64) -> String {
 
 /// Refusals on stderr.
 pub fn refusals(printer: Printer, refusals: &[Refusal]) {
-    for refusal in refusals {
+    for (index, refusal) in refusals.iter().enumerate() {
+        if index > 0 {
+            printer.note("");
+        }
         if refusal.overridden {
             printer.warning(&format!(
                 "overridden by {}: {}",
@@ -102,19 +105,7 @@ pub fn refusals(printer: Printer, refusals: &[Refusal]) {
             ));
             continue;
         }
-        let mut hint = refusal.remedy.clone();
-        for (number, step) in (1..).zip(&refusal.steps) {
-            hint += &format!("\n  {number}. {step}");
-        }
-        for command in &refusal.commands {
-            hint += &format!("\n  $ {command}");
-        }
-        let mut error =
-            ShownError::refused(format!("{} ({})", refusal.sentence, refusal.id)).hinted(hint);
-        if let Some(flag) = &refusal.override_flag {
-            error = error.hinted(format!("To continue anyway, add `{flag}`."));
-        }
-        printer.error(&error);
+        printer.error(&refusal.to_error());
     }
 }
 

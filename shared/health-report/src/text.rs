@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use cli::invocation::in_own_words;
 use cli::output::Style;
-use diagnosis::model::{Assessment, Finding, ListSource, Severity, Verdict};
+use diagnosis::model::{Assessment, Evidence, Finding, ListSource, Severity, Verdict};
 
 use super::table::table;
 use super::wrap::{Room, one_line};
@@ -192,19 +192,15 @@ fn title(number: usize, finding: &Finding, room: Room) -> String {
 fn body(finding: &Finding, options: ReportOptions) -> String {
     let room = Room::of(options.columns);
     let mut out = String::new();
-    labelled(&mut out, "cause", &finding.cause, room);
-    let limit = options.evidence_limit();
-    for evidence in finding.evidence.iter().take(limit.unwrap_or(usize::MAX)) {
-        let text = one_line(&format!("{}: {}", evidence.source, evidence.text));
-        let lines = match limit {
-            None => room.lines(&text, GUTTER.len()),
-            Some(_) if room.takes(GUTTER.len() + text.chars().count()) => vec![text],
-            // The message matters more than its source.
-            Some(_) => vec![room.shortened(&one_line(&evidence.text), GUTTER.len())],
-        };
-        for line in lines {
-            let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
-        }
+    if finding.cause != finding.title {
+        labelled(&mut out, "cause", &finding.cause, room);
+    }
+    for line in evidence(
+        finding,
+        options.evidence_limit().unwrap_or(usize::MAX),
+        room,
+    ) {
+        let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
     labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
     for command in &finding.remedy.commands {
@@ -216,6 +212,34 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
         labelled(&mut out, "see also", &finding.reference, room);
     }
     out
+}
+
+/// The evidence that fits in `limit` lines. Entries are kept whole, because people search for the exact
+/// message. Only the first is cut if it is too long by itself.
+fn evidence(finding: &Finding, limit: usize, room: Room) -> Vec<String> {
+    let mut shown = Vec::new();
+    for Evidence { source, text } in finding.evidence.iter().take(limit) {
+        let names_source = source.rsplit(' ').next() == text.split(' ').next();
+        let text = if names_source {
+            one_line(text)
+        } else {
+            one_line(&format!("{source}: {text}"))
+        };
+        // Leaves space for the indentation and the ellipsis.
+        let mut lines = room.lines(&text, GUTTER.len() + 3);
+        lines
+            .iter_mut()
+            .skip(1)
+            .for_each(|line| line.insert_str(0, "  "));
+        if shown.is_empty() && lines.len() > limit {
+            lines.truncate(limit);
+            lines[limit - 1].push('…');
+        }
+        if shown.len() + lines.len() <= limit {
+            shown.extend(lines);
+        }
+    }
+    shown
 }
 
 fn labelled(out: &mut String, label: &str, text: &str, room: Room) {

@@ -26,22 +26,6 @@ impl Room {
         };
         text.lines().flat_map(|line| broken(line, room)).collect()
     }
-
-    /// The text as one line that fits beside the indentation. The middle is cut, because an error
-    /// message usually ends with its cause.
-    pub fn shortened(self, text: &str, indentation: usize) -> String {
-        let chars: Vec<char> = text.chars().collect();
-        let room = self.0.map(|room| room.saturating_sub(indentation));
-        let Some(room) = room.filter(|room| *room < chars.len()) else {
-            return text.to_owned();
-        };
-        let half = room.saturating_sub(1) / 2;
-        chars[..half]
-            .iter()
-            .chain(&['…'])
-            .chain(&chars[chars.len() - half..])
-            .collect()
-    }
 }
 
 /// The text without line breaks or other control characters.
@@ -89,17 +73,9 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_keeps_both_ends_and_a_list_item_stays_indented() {
-        let room = Room::of(Some(40));
-        assert_eq!(
-            room.shortened("öffnen: a/long/path: denied", 27),
-            "öffnen…denied"
-        );
-        assert_eq!(room.shortened("just fits", 31), "just fits");
-        assert_eq!(
-            room.lines("- restart it now", 30),
-            ["- restart", "  it now"]
-        );
+    fn a_list_item_stays_indented() {
+        let lines = Room::of(Some(40)).lines("- restart it now", 30);
+        assert_eq!(lines, ["- restart", "  it now"]);
     }
 
     #[test]

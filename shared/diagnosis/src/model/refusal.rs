@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
 use super::RefusalId;
@@ -32,6 +33,22 @@ impl Refusal {
             commands: Vec::new(),
             override_flag: id.override_flag().map(str::to_owned),
             overridden: false,
+        }
+    }
+
+    /// The refusal as it is printed.
+    pub fn to_error(&self) -> ShownError {
+        let mut hint = self.remedy.clone();
+        for (number, step) in (1..).zip(&self.steps) {
+            hint += &format!("\n  {number}. {step}");
+        }
+        for command in &self.commands {
+            hint += &format!("\n  $ {command}");
+        }
+        let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
+        match &self.override_flag {
+            Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),
+            None => error,
         }
     }
 

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The full output for ten common findings and ten common refusals.
+//!
+//! The logs and the kubeadm observation were recorded in the lab. The rest is constructed. To accept
+//! a change, run this and read the diff:
+//!
+//! ```sh
+//! INSTA_UPDATE=always cargo test -p health-report --test messages
+//! ```
+
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
+
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{
+    Alarm, AlarmKind, ListSource, MemberObservation, Observation, Probe, ProbeErrorKind,
+    ProcessState,
+};
+use diagnosis::rules::assess;
+use diagnosis::testing::{
+    answered, at, cluster, crash_loop, id, isolate, listed, now, silence, tls,
+};
+use diagnosis::view::{ClusterView, Target};
+use health_report::{OutputFormat, ReportOptions, render};
+use jiff::SignedDuration;
+
+const COLUMNS: usize = 100;
+const ROWS: usize = 30;
+
+fn report(observation: Observation, format: OutputFormat) -> String {
+    let options = ReportOptions {
+        format,
+        columns: Some(COLUMNS),
+        ..ReportOptions::default()
+    };
+    anstream::adapter::strip_str(&render(&assess(observation), options)).to_string()
+}
+
+#[test]
+fn findings() {
+    let kubeadm = include_str!("../../diagnosis/src/rules/tests/kubeadm-not-ready.json");
+    for (name, observation) in [
+        ("corrupt-database", crashed("multiref")),
+        ("corrupt-wal", crashed("wal-record")),
+        ("disk-full", crashed("disk-full")),
+        ("kubeadm-not-ready", serde_json::from_str(kubeadm).unwrap()),
+        ("stopped", with(cluster(3), 2, stop)),
+        ("unreachable", with(cluster(3), 2, disconnect)),
+        ("diverged", with(cluster(3), 2, diverge)),
+        ("certificate-expiring", with(cluster(3), 2, age_certificate)),
+        ("nospace", with_alarm(cluster(3), AlarmKind::NoSpace)),
+        ("quorum-lost", quorum_lost()),
+    ] {
+        let text = report(observation, OutputFormat::Table);
+        insta::assert_snapshot!(format!("finding-{name}"), text);
+        let rows: usize = text
+            .lines()
+            .map(|line| line.chars().count().div_ceil(COLUMNS).max(1))
+            .sum();
+        // The limit is for one broken member, and a lost quorum takes two.
+        assert!(
+            rows <= ROWS || name == "quorum-lost",
+            "{name} takes {rows} rows:\n{text}"
+        );
+    }
+}
+
+#[test]
+fn wide_output_shows_the_evidence_that_the_default_omits() {
+    let mut assessment = assess(crashed("multiref"));
+    let evidence = &mut assessment.findings[0].evidence;
+    *evidence = vec![evidence[0].clone(); 5];
+    for (format, all_evidence, shown) in [
+        (OutputFormat::Table, false, 3),
+        (OutputFormat::Table, true, 5),
+        (OutputFormat::Wide, false, 5),
+    ] {
+        for plain in [false, true] {
+            let text = render(
+                &assessment,
+                ReportOptions {
+                    format,
+                    plain,
+                    all_evidence,
+                    ..ReportOptions::default()
+                },
+            );
+            assert_eq!(text.matches("panic: freepages").count(), shown, "{text}");
+        }
+    }
+}
+
+#[test]
+fn long_evidence_is_cut_after_three_lines() {
+    let mut assessment = assess(crashed("multiref"));
+    assessment.findings[0].evidence[0].text = "repeated\n".repeat(200);
+    let text = render(
+        &assessment,
+        ReportOptions {
+            columns: Some(COLUMNS),
+            ..ReportOptions::default()
+        },
+    );
+    assert_eq!(
+        text.lines()
+            .filter(|line| line.contains("repeated"))
+            .count(),
+        3,
+        "{text}"
+    );
+    assert!(text.contains("repeated…\n"), "{text}");
+}
+
+#[test]
+fn refusals() {
+    let incident = || crashed("multiref");
+    for (id, observation) in [
+        ("target-healthy", cluster(3)),
+        ("single-member", with(cluster(1), 1, stop)),
+        ("quorum-lost", quorum_lost()),
+        ("quorum-would-be-lost", with(cluster(3), 3, stop)),
+        ("nospace", with_alarm(incident(), AlarmKind::NoSpace)),
+        (
+            "corrupt-survivor",
+            with_alarm(incident(), AlarmKind::Corrupt),
+        ),
+        ("hash-unequal", with(incident(), 3, diverge)),
+        ("hash-unknown", with(incident(), 3, time_out_hash)),
+        ("unstarted-member", with_unstarted_learner(incident())),
+        (
+            "survivor-force-new-cluster",
+            with(incident(), 1, force_new_cluster),
+        ),
+    ] {
+        // etcd-n2, or the only member.
+        let member = observation.members.iter().take(2).next_back().unwrap();
+        let target = Target::of(member.listed.as_ref(), member.process.as_ref());
+        let mut refusals = Candidate::new(ClusterView::new(&observation), target).blockers();
+        refusals.sort_by_key(|refusal| refusal.id);
+        let errors: Vec<_> = refusals
+            .iter()
+            .map(|refusal| refusal.to_error().to_string())
+            .collect();
+        insta::assert_snapshot!(format!("refusal-{id}"), errors.join("\n\n"));
+        assert!(
+            refusals.iter().any(|refusal| refusal.id.to_string() == id),
+            "{id}: {errors:?}"
+        );
+    }
+}
+
+fn with(
+    mut observation: Observation,
+    member: usize,
+    change: impl Fn(&mut MemberObservation),
+) -> Observation {
+    change(at(&mut observation, member));
+    observation
+}
+
+/// etcd-n2 restarts in a loop with the log that was recorded for this fault.
+fn crashed(fault: &str) -> Observation {
+    let path = format!(
+        "{}/../../tests/fixtures/logs/3.5.16/{fault}.log",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let log = std::fs::read_to_string(path).unwrap();
+    with(cluster(3), 2, |member| {
+        crash_loop(member, &log.lines().collect::<Vec<_>>());
+        fail(member, ProbeErrorKind::Refused, "refused the connection");
+    })
+}
+
+/// Fails every request with the message that the client would report.
+fn fail(member: &mut MemberObservation, kind: ProbeErrorKind, reason: &str) {
+    silence(member, kind);
+    let message = format!("{} {reason}", member.endpoint.as_ref().unwrap());
+    member.status = Probe::failed(kind, &message);
+    member.linearizable_read = Probe::failed(kind, &message);
+    member.serializable_read = Probe::failed(kind, &message);
+}
+
+fn stop(member: &mut MemberObservation) {
+    fail(member, ProbeErrorKind::Refused, "refused the connection");
+    let process = member.process.as_mut().unwrap();
+    process.state = ProcessState::Exited;
+    process.state_text = "Exited (0) 2 hours ago".to_owned();
+    process.exit_code = Some(0);
+}
+
+fn disconnect(member: &mut MemberObservation) {
+    fail(
+        member,
+        ProbeErrorKind::DialTimeout,
+        "did not accept a connection within 2 s",
+    );
+    member.process = None;
+}
+
+fn diverge(member: &mut MemberObservation) {
+    let mut hash = *member.hash_kv.value().unwrap();
+    hash.hash = 0x9abc_def0;
+    member.hash_kv = answered(hash);
+}
+
+fn time_out_hash(member: &mut MemberObservation) {
+    member.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no response within 5 s");
+}
+
+fn age_certificate(member: &mut MemberObservation) {
+    let mut tls = tls(2);
+    tls.chain[0].not_after = now() + SignedDuration::from_hours(10 * 24);
+    member.client_tls = answered(tls.clone());
+    member.peer_tls = answered(tls);
+}
+
+fn force_new_cluster(member: &mut MemberObservation) {
+    let flags = &mut member.process.as_mut().unwrap().config.flags;
+    flags.insert("force-new-cluster".to_owned(), "true".to_owned());
+}
+
+fn with_alarm(mut observation: Observation, kind: AlarmKind) -> Observation {
+    for member in &mut observation.members {
+        if let Probe::Answered { value, .. } = &mut member.status {
+            member.alarms = answered(vec![Alarm {
+                member_id: id(1),
+                kind,
+            }]);
+            if kind == AlarmKind::NoSpace {
+                (value.db_size_bytes, value.db_size_in_use_bytes) = (2 << 30, 2000 << 20);
+            }
+        }
+    }
+    observation
+}
+
+fn with_unstarted_learner(mut observation: Observation) -> Observation {
+    let mut entry = listed(4);
+    (entry.name, entry.client_urls, entry.is_learner) = (String::new(), Vec::new(), true);
+    for member in &mut observation.members {
+        if let Probe::Answered { value, .. } = &mut member.member_list {
+            value.push(entry.clone());
+        }
+    }
+    observation.members.push(MemberObservation {
+        label: entry.label(),
+        listed: Some(entry),
+        ..MemberObservation::default()
+    });
+    observation
+}
+
+fn quorum_lost() -> Observation {
+    let mut observation = with(with(crashed("multiref"), 3, stop), 1, isolate);
+    observation.list_source = ListSource::Serializable {
+        member: "etcd-n1".to_owned(),
+    };
+    observation
+}
