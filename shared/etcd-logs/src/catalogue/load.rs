@@ -43,8 +43,9 @@ impl Explain for CatalogueError {
     }
 }
 
-/// A line that is parsed only because it identifies its writer just before the member becomes ready.
-const WORDS: &[&str] = &["published local member"];
+/// Lines with these words get a closer look. The first identifies a member just before it becomes ready.
+/// The others reveal a crash in the middle of a line.
+const WORDS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// The catalogue, read when it is first asked for: no other command pays for it.
 ///

@@ -55,8 +55,24 @@ pub(super) fn notes(scan: &Scan) -> Vec<Note> {
             "journalctl -u kubelet -u containerd -u etcd",
         );
     }
+    if let Some(error) = scan
+        .life
+        .unmatched_error
+        .as_ref()
+        .filter(|_| scan.life.terminal.is_none() && scan.hits.iter().all(|hit| hit.over))
+    {
+        note(
+            &format!(
+                "etcd logged an error that matches no known problem: \"{error}\". Check the cluster:"
+            ),
+            "kubectl etcd-health",
+        );
+    }
     let has = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    if has(&["nospace", "corrupt-cluster", "hash-divergence"]) && !has(&["alarm-raised"]) {
+    if has(&["nospace", "corrupt-cluster", "hash-divergence"])
+        && !has(&["alarm-raised"])
+        && !scan.stats.rancher
+    {
         note(
             "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:",
             "kubectl etcd-health",

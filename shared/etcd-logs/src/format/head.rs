@@ -66,10 +66,10 @@ fn zap_json(line: &[u8]) -> Option<Head> {
     let (level, rest) = zap_level(line.strip_prefix(br#"{"level":""#)?)?;
     let rest = rest.strip_prefix(br#"","#)?;
     let (time, rest) = match rest.strip_prefix(br#""ts":"#) {
-        Some([b'"', text @ ..]) => {
-            let (time, rest) = leading_time(text)?;
-            (Some(time), rest.strip_prefix(b"\"")?)
-        }
+        Some([b'"', text @ ..]) => match leading_time(text) {
+            Some((time, [b'"', rest @ ..])) => (Some(time), rest),
+            _ => (None, rest),
+        },
         Some(number) => {
             let (number, rest) = number.split_at(memchr::memchr(b',', number)?);
             (epoch(number), rest)

@@ -4,7 +4,7 @@
 
 use jiff::Timestamp;
 
-use crate::format::rfc3339;
+use crate::format::{Head, rfc3339};
 use crate::line::prefix;
 
 /// Fields that hold the log line, best first.
@@ -91,6 +91,11 @@ impl Entry {
                 .and_then(|micros| Timestamp::from_microsecond(micros).ok());
         } else if name == "SYSLOG_IDENTIFIER" {
             prefix(value, 256).clone_into(&mut self.program);
+        } else if Head::of_record(value).is_some_and(|head| head.format.is_structured())
+            && !name.starts_with("std")
+        {
+            // Ansible repeats `stdout` and `stderr` as arrays of lines.
+            self.message.offer(MESSAGE.len(), value);
         }
     }
 }

@@ -7,11 +7,12 @@ use std::io::Read;
 use super::export::{Entry, Table, journal_field, starts_journal_entry};
 use super::input::{clean, read_blocks};
 use super::json_export::JsonExport;
-use super::layout::{Layout, continues, unframed, width};
+use super::layout::{Layout, continues, next_record, unframed, width};
 use super::members::{Stretch, join_by_member};
 use super::timeline::Timeline;
 use crate::catalogue::{Catalogue, Searched};
 use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};
+use crate::format::Head;
 use crate::line::{Format, Wrapper, prefix};
 use crate::scan::{Line, Scanner};
 use crate::wrapper::{Joiner, Origin, Peeled, label_of, origin_of, unwrap_line};
@@ -311,12 +312,36 @@ impl Router<'_> {
         if !stays {
             self.select(prefix(&line.label, 1024))?;
         }
+        if is_record
+            && !candidates.is_empty()
+            && next_record(&line.text, candidates.contains(&Searched::Word)).is_some()
+        {
+            return self.route_each_record(line);
+        }
         self.timelines[self.current].push(&Line {
             number: self.number,
             text: &line.text,
             meta: &line.meta,
             candidates,
         })
+    }
+
+    #[cold]
+    fn route_each_record(&mut self, line: &Peeled<'_>) -> Result<(), LogError> {
+        let (mut rest, mut meta) = (&*line.text, line.meta);
+        while let Some(head) = Head::of_record(rest) {
+            let text;
+            (text, rest) =
+                rest.split_at(next_record(rest, head.format.is_structured()).unwrap_or(rest.len()));
+            meta.head = head;
+            self.timelines[self.current].push(&Line {
+                number: self.number,
+                text: text.trim_end(),
+                meta: &meta,
+                candidates: &self.catalogue.candidates(text),
+            })?;
+        }
+        Ok(())
     }
 
     fn select(&mut self, label: &str) -> Result<(), LogError> {

@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 
 use super::export::{Table, starts_journal_entry};
-use crate::format::Record;
+use crate::format::{Head, Record};
 use crate::line::Format;
 use crate::wrapper::unwrap_line;
 
@@ -94,6 +94,32 @@ pub(super) fn unframed(line: &str) -> &str {
 pub(super) fn continues(line: &str) -> bool {
     // etcd 3.4 starts with a warning that has no time.
     !line.is_empty() && !line.contains("[WARNING] ") && !starts_record(line)
+}
+
+/// Where a second record starts in `text`. Web forms drop line breaks, and so does a power failure.
+#[inline]
+pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
+    /// The length of `2021-07-30 06:56:50.766417 E `.
+    const BEFORE_BAR: usize = 29;
+    let skipped = BEFORE_BAR + 1;
+    let rest = text.as_bytes().get(skipped..)?;
+    let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|at| {
+        let start = skipped + at - if rest[at] == b'|' { BEFORE_BAR } else { 0 };
+        Head::of_record(text.get(start..)?).map(|_| start)
+    });
+    if !may_have_panic {
+        return record;
+    }
+    let first = &text[..record.unwrap_or(text.len())];
+    let marker = if first.starts_with('{') {
+        "} panic: "
+    } else {
+        " panic: "
+    };
+    first
+        .find(marker)
+        .map(|at| at + marker.len() - "panic: ".len())
+        .or(record)
 }
 
 fn starts_record(line: &str) -> bool {

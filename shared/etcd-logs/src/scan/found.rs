@@ -126,7 +126,11 @@ impl Scanner<'_> {
     fn count(&mut self, line: &Line<'_>, record: &Record<'_>, found: &[Found], peer: Option<&str>) {
         let all = self.catalogue.signatures();
         let signatures = || found.iter().map(|found| &all[found.signature]);
-        let lags = peer.is_some() && signatures().any(|s| self.life.lags(s, peer, self.time));
+        let lags_for = |peer: &str| signatures().any(|s| self.life.lags(s, Some(peer), self.time));
+        let lags = match peer {
+            Some(peer) => lags_for(peer),
+            None => record.truncated && self.life.connected.keys().any(|peer| lags_for(peer)),
+        };
         if let Some(peer) = peer
             && signatures().any(|s| s.group == 'H' && s.repeats_seconds.is_none())
         {

@@ -63,6 +63,7 @@ impl Life {
         self.summary.ready_line = Some(line);
         self.summary.terminal = None;
         self.summary.unreadable_warnings = 0;
+        self.summary.unmatched_error = None;
         self.ready_time = time;
     }
 
@@ -78,6 +79,10 @@ impl Life {
             self.now.absorb(later.now);
             self.over.absorb(later.over);
             self.summary.unreadable_warnings += later.summary.unreadable_warnings;
+            self.summary.unmatched_error = later
+                .summary
+                .unmatched_error
+                .or(self.summary.unmatched_error.take());
             self.summary.signal = later.summary.signal;
             self.summary.served_seconds = later.summary.served_seconds;
         }

@@ -190,14 +190,25 @@ impl<'c> Scanner<'c> {
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
         self.stats.rancher |= line.meta.origin == Origin::Rancher;
-        if record.truncated || line.meta.truncated {
+        let is_unexplained = !matched && self.life.summary.signal.is_none();
+        if is_unexplained && record.head.level == Some(Level::Error) {
+            self.life.summary.unmatched_error = Some(record.summary());
+        }
+        // `systemctl status` replaces the middle of a long line with dots.
+        let is_ellipsized = is_unexplained
+            && record.head.level >= Some(Level::Warning)
+            && record
+                .message
+                .split_once("...")
+                .is_some_and(|(_, after)| after.starts_with(|c| c != ' '));
+        if record.truncated || line.meta.truncated || is_ellipsized {
             self.stats.cut_lines += 1;
             let may_be_trouble = record
                 .head
                 .level
                 .is_none_or(|level| level >= Level::Warning)
                 && record.head.format != Format::GoTrace;
-            if may_be_trouble && !matched && self.life.summary.signal.is_none() {
+            if may_be_trouble && is_unexplained {
                 self.life.summary.unreadable_warnings += 1;
             }
         }

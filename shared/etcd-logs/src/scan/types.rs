@@ -78,6 +78,8 @@ pub struct LifeSummary {
     pub served_seconds: Option<i64>,
     /// Truncated warnings and errors that matched nothing, since it became ready.
     pub unreadable_warnings: u64,
+    /// The last error that matched nothing, since it became ready.
+    pub unmatched_error: Option<String>,
     /// Its end, if it did not survive something.
     pub terminal: Option<Terminal>,
 }

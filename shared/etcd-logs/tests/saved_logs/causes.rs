@@ -202,3 +202,9 @@ fn evidence_is_the_message_and_its_relevant_fields() {
         "prober detected unhealthy status: EOF (remote-peer-id=ab12)"
     );
 }
+
+#[test]
+fn an_error_without_a_signature_is_mentioned() {
+    let found = diagnose(ready(0) + &error(1, "error", "a new failure", "why"));
+    assert!(found.notes[0].text.contains("a new failure: why"));
+}

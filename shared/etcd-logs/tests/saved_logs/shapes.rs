@@ -272,3 +272,44 @@ fn other_programs_in_a_journal_are_ignored() {
         Verdict::Sound
     );
 }
+
+#[test]
+fn records_are_found_when_line_breaks_are_lost() {
+    for (name, expected) in [
+        ("3.5.30-zap/db-multiref-m1", "db-multiref"),
+        ("3.5.30-zap/healthy1-m1", ""),
+        ("3.4.23-capnslog/db-multiref-m1", "db-multiref"),
+        ("3.4.23-capnslog/walcrc-m1", "wal-crc"),
+    ] {
+        assert_eq!(
+            cause(&diagnose(captured(name).replace('\n', " "))),
+            expected,
+            "{name}"
+        );
+    }
+    let log = ready(0) + &crash(1);
+    let after_power_failure = format!("{}\0\0\0{}", &ready(0)[..70], crash(1));
+    for saved in [
+        after_power_failure,
+        format!("out={log:?}"),
+        json!({ "output": log }).to_string(),
+    ] {
+        assert_eq!(cause(&diagnose(&saved)), "wal-snap", "{saved}");
+    }
+}
+
+#[test]
+fn a_warning_that_systemctl_ellipsized_is_not_sound() {
+    let line = zap(1, "warn", "slow fdatasync", r#","took":"3.4s""#);
+    for columns in [30, 70, 97] {
+        let log = format!("{}{}...4s\"}}", ready(0).repeat(3), &line[..columns]);
+        assert_eq!(diagnose(&log).verdict, Verdict::Unknown, "{log}");
+    }
+}
+
+#[test]
+fn truncated_peer_ids_do_not_create_a_finding() {
+    let found = diagnose(truncated(&captured("3.5.30-zap/stopped3-m1"), 200, ""));
+    assert_eq!(cause(&found), "");
+    assert!(found.notes[0].text.contains("cut short"));
+}
