@@ -8,6 +8,7 @@ mod filler;
 mod fleet;
 mod health;
 mod inspect;
+mod logs;
 mod recover;
 mod replace;
 mod ssh;
@@ -23,6 +24,8 @@ use cli::output::Printer;
 pub enum Bench {
     /// Checking a database, beside `etcdutl snapshot status`
     Db(db::BenchDb),
+    /// Diagnosing a saved log, beside ripgrep
+    Logs(logs::BenchLogs),
     /// docker-inspect-run, beside a bare API call, runlike, docker-autocompose and runlikers
     Inspect(inspect::BenchInspect),
     /// `kubectl etcd-health` beside etcdctl's calls; start-up and sizes
@@ -45,6 +48,7 @@ impl Bench {
     pub fn run(self, printer: Printer) -> Result<std::process::ExitCode, ShownError> {
         match self {
             Self::Db(db) => db.run(printer),
+            Self::Logs(logs) => logs.run(printer),
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
             Self::Ssh => ssh::run(printer),

@@ -166,6 +166,12 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_KUBEADM_CRASHES", "waits")],
     },
     Entry {
+        name: "logs-fuzz",
+        what: "seeded mutation fuzzing and property tests of the log reader",
+        cargo: &["test", "--workspace", "--test", "saved_logs", "properties"],
+        env: &[("PROPTEST_CASES", "12000")],
+    },
+    Entry {
         name: "db-fuzz",
         what: "ten minutes of coverage-guided fuzzing of the readers of etcd's files",
         cargo: &["xtask", "fuzz", "db", "--seconds", "600"],
