@@ -33,7 +33,7 @@ const PORT_TRIES: u32 = 5;
 /// A running etcd, killed when dropped.
 pub struct Etcd {
     child: Child,
-    port: u16,
+    pub port: u16,
     log: PathBuf,
     binaries: EtcdBinaries,
 }

@@ -23,6 +23,6 @@ pub use etcd_files::{
 pub use exit::exit_code;
 pub use json::render_json;
 pub use next::next_steps;
-pub use printable::printable;
+pub use printable::{printable, printable_json};
 pub use progress::follow;
 pub use text::render;

@@ -9,6 +9,7 @@ pub mod model;
 pub mod recovery;
 pub mod releases;
 pub mod rules;
+pub mod upgrade;
 pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.
 #[doc(hidden)]

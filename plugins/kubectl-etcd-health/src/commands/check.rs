@@ -17,6 +17,7 @@ use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::model::{Assessment, Verdict, Via};
 use diagnosis::rules::assess;
+use diagnosis::upgrade::UpgradeTarget;
 use health_report::{ContextReport, FleetReport, OutputFormat, ReportOptions, render};
 
 use super::fleet::{self, FleetArgs};
@@ -62,6 +63,9 @@ pub struct CheckArgs {
     /// Sample etcd's metrics twice, this far apart, to measure current rates
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = "Output")]
     pub sample: Option<Duration>,
+    /// Report what would break in an upgrade to etcd 3.6 or 3.7
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["watch", "fleet", "fail_on", "rbac"], help_heading = "Output")]
+    pub upgrade_to: Option<UpgradeTarget>,
     /// Print the ClusterRoles for each access method, or for the one given with --via, and exit
     #[arg(long, help_heading = "Access")]
     pub rbac: bool,
@@ -125,6 +129,9 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     };
     runtime()?.block_on(async {
         let work = async {
+            if let Some(target) = args.upgrade_to {
+                return super::upgrade::cluster(args, target, printer).await;
+            }
             match args.watch {
                 Some(seconds) => watch::run(args, Duration::from_secs(seconds), printer).await,
                 None => report(args, printer).await,

@@ -9,6 +9,7 @@ use db_report::{
     CheckOptions, HashWish, InspectOptions, exit_code, follow, inspect, inspect_bytes, render,
     render_json,
 };
+use diagnosis::upgrade::UpgradeTarget;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -16,11 +17,13 @@ Examples:
   kubectl etcd-health db /var/lib/etcd
   # Check that a snapshot can be restored
   kubectl etcd-health db snapshot.db
+  # Look for v2 content before an upgrade
+  kubectl etcd-health db /var/lib/etcd --upgrade-to 3.6
   # Compute a hash to compare with `etcdctl endpoint hashkv --cluster --rev 184467`
   kubectl etcd-health db snapshot.db --rev 184467 --compacted 180000
 
 Exit codes:
-  0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged";
+  0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged or blocked";
 
 /// Arguments of `db`.
 #[derive(Clone, Debug, clap::Args)]
@@ -38,6 +41,9 @@ pub struct DbArgs {
     /// Compute the HashKV as if compacted at this revision; use the member's compact_revision
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
     pub compacted: Option<i64>,
+    /// Report what in this data directory would break an upgrade to etcd 3.6 or 3.7
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["rev", "compacted"])]
+    pub upgrade_to: Option<UpgradeTarget>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: DbFormat,
@@ -69,6 +75,9 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     let report = inspect(&args.path, &options, &follow(&bar));
     bar.finish_and_clear();
     let report = report?;
+    if let Some(target) = args.upgrade_to {
+        return Ok(super::upgrade::files(args, &report, target, printer));
+    }
     match args.output {
         DbFormat::Text => printer.text(&render(&report)),
         DbFormat::Json => printer.data(&render_json(&report)),

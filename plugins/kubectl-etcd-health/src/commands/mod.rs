@@ -8,6 +8,7 @@ mod dispatch;
 pub mod explain;
 mod fleet;
 pub mod logs;
+mod upgrade;
 pub mod watch;
 
 pub use dispatch::{Command, run};

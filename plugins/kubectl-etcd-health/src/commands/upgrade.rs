@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `--upgrade-to`, for a running cluster and for a data directory.
+
+use std::fmt::Write as _;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use cluster::access::settings;
+use db_report::{FilesReport, Verdict, printable, printable_json, read_v2_content};
+use diagnosis::upgrade::{
+    DataDirectory, UpgradeReport, UpgradeTarget, UpgradeVerdict, V2Store, check_cluster,
+    check_data_directory,
+};
+use health_report::OutputFormat;
+
+use super::check::{CheckArgs, once};
+use super::db::{DbArgs, DbFormat};
+use crate::exit;
+
+/// Checks the running cluster.
+pub async fn cluster(
+    args: &CheckArgs,
+    target: UpgradeTarget,
+    printer: Printer,
+) -> Result<u8, ShownError> {
+    if !matches!(
+        args.output,
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json
+    ) {
+        return Err(
+            ShownError::usage("`--upgrade-to` does not support this output format")
+                .hinted("use `-o json`, or omit `-o`"),
+        );
+    }
+    let report = check_cluster(&once(args, settings(&args.access)?, true).await?, target);
+    Ok(print(&report, args.output == OutputFormat::Json, printer))
+}
+
+/// Checks the files that `db` has inspected.
+pub fn files(args: &DbArgs, files: &FilesReport, target: UpgradeTarget, printer: Printer) -> u8 {
+    let state = files
+        .database
+        .as_ref()
+        .and_then(|database| database.state.as_ref());
+    let identity = state
+        .map(|state| state.identity.clone())
+        .unwrap_or_default();
+    let data = DataDirectory {
+        path: files.path.clone(),
+        is_damaged: files.verdict == Verdict::Damaged,
+        changed_while_read: files.verdict == Verdict::Unknown,
+        cluster_version: identity
+            .cluster_version
+            .and_then(|version| version.parse().ok()),
+        v3_members: identity
+            .members
+            .into_iter()
+            .map(|member| (member.id, member.is_learner))
+            .collect(),
+        v2: read_v2_content(&args.path, args.wal_dir.as_deref(), files)
+            .map(|v2| V2Store {
+                keys: v2.keys,
+                wal_requests: v2.wal_requests,
+                members: v2.members,
+            })
+            .map_err(|error| error.to_string()),
+    };
+    print(
+        &check_data_directory(&data, target),
+        args.output == DbFormat::Json,
+        printer,
+    )
+}
+
+/// Prints the report and returns the exit code.
+fn print(report: &UpgradeReport, as_json: bool, printer: Printer) -> u8 {
+    let (result, code) = match report.verdict {
+        UpgradeVerdict::Passed => ("no blockers found", exit::HEALTHY),
+        UpgradeVerdict::Warning => ("no blockers found, but there are warnings", exit::WARNING),
+        UpgradeVerdict::Unknown => ("unknown", exit::UNKNOWN),
+        UpgradeVerdict::Blocked => ("blocked", exit::DEGRADED),
+    };
+    if as_json {
+        printer.data(&printable_json(&health_report::pretty_json(report)));
+        return code;
+    }
+    let mut out = format!("Upgrade to etcd {}: {result}\n", report.target);
+    for (kind, items) in [
+        ("blocker", &report.blockers),
+        ("warning", &report.warnings),
+        ("not checked", &report.not_checked),
+    ] {
+        for item in items {
+            let _ = writeln!(
+                out,
+                "\n{kind}: {}\n  {}",
+                printable(&item.title),
+                item.remedy.replace(". Then", ".\n  Then")
+            );
+            if let Some(command) = &item.command {
+                let _ = writeln!(out, "    {}", printable(command));
+            }
+        }
+    }
+    printer.text(&out);
+    code
+}

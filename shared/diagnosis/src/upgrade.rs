@@ -1,0 +1,493 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What would break in an upgrade to the next minor version.
+//!
+//! A running cluster shows versions and flags, and a data directory shows the v2 store. Neither shows
+//! everything, so each result lists what it could not check.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
+
+use base::human::counted;
+use serde::Serialize;
+
+use crate::model::{Assessment, EtcdConfig, Verdict, Version};
+use crate::releases::{flag_removed_in, minimum_before_upgrade_to};
+
+/// A minor version whose upgrade requirements are known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UpgradeTarget {
+    version: Version,
+    /// The oldest release that can be upgraded to it.
+    minimum: Version,
+}
+
+impl FromStr for UpgradeTarget {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let known = |version: Version| {
+            Some(Self {
+                version: Version {
+                    patch: 0,
+                    ..version
+                },
+                minimum: minimum_before_upgrade_to(version)?,
+            })
+        };
+        text.parse()
+            .ok()
+            .and_then(known)
+            .ok_or("the supported targets are 3.6 and 3.7")
+    }
+}
+
+impl fmt::Display for UpgradeTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.version.major, self.version.minor)
+    }
+}
+
+/// The result of an upgrade check, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UpgradeVerdict {
+    /// Nothing that was checked would break.
+    Passed,
+    /// etcd would start, but ignore a setting.
+    Warning,
+    /// The main input of the check was unreadable.
+    Unknown,
+    /// Something must be fixed first.
+    Blocked,
+}
+
+/// One problem, or one thing that was not checked.
+#[derive(Clone, Debug, Serialize)]
+pub struct UpgradeItem {
+    pub id: &'static str,
+    pub title: String,
+    pub remedy: String,
+    pub command: Option<String>,
+}
+
+/// The result of `--upgrade-to`.
+#[derive(Clone, Debug, Serialize)]
+pub struct UpgradeReport {
+    schema: &'static str,
+    pub target: String,
+    pub verdict: UpgradeVerdict,
+    pub blockers: Vec<UpgradeItem>,
+    pub warnings: Vec<UpgradeItem>,
+    pub not_checked: Vec<UpgradeItem>,
+}
+
+/// Members by hex ID, and whether each is a learner.
+pub type StoredMembers = BTreeMap<String, bool>;
+
+/// What a member's files contain.
+#[derive(Clone, Debug)]
+pub struct DataDirectory {
+    pub path: String,
+    pub is_damaged: bool,
+    pub changed_while_read: bool,
+    pub cluster_version: Option<Version>,
+    pub v3_members: StoredMembers,
+    /// The v2 store, or why it could not be read.
+    pub v2: Result<V2Store, String>,
+}
+
+/// What is left of the v2 API.
+#[derive(Clone, Debug, Default)]
+pub struct V2Store {
+    pub keys: u64,
+    pub wal_requests: u64,
+    pub members: StoredMembers,
+}
+
+/// Checks the health, versions and flags of a running cluster.
+pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeReport {
+    let mut report = UpgradeReport::new(target);
+    if matches!(assessment.verdict, Verdict::Degraded | Verdict::QuorumLost) {
+        report.block(
+            item(
+                "unhealthy",
+                format!("the cluster is not healthy: {}", assessment.summary),
+                "A rolling upgrade stops one member at a time, so fix this first.",
+            )
+            .run("kubectl etcd-health"),
+        );
+    }
+    let mut versions = BTreeMap::<_, Vec<&str>>::new();
+    let mut removed = BTreeMap::<_, Vec<&str>>::new();
+    let mut without_flags = Vec::new();
+    for (_, member) in assessment.observation.listed() {
+        versions
+            .entry(member.version())
+            .or_default()
+            .push(&member.label);
+        let config = member.process.as_ref().map(|process| &process.config);
+        if !config.is_some_and(has_settings) {
+            without_flags.push(member.label.as_str());
+        }
+        let Some(config) = config else { continue };
+        for flag in BTreeSet::from_iter(config.flags.keys().chain(&config.on_command_line)) {
+            if flag_removed_in(flag).is_some_and(|version| version <= target.version) {
+                removed
+                    .entry((flag, config.on_command_line.contains(flag)))
+                    .or_default()
+                    .push(&member.label);
+            }
+        }
+    }
+    if assessment.verdict == Verdict::Unknown || versions.is_empty() || versions.contains_key(&None)
+    {
+        report.inconclusive(
+            item(
+                "versions",
+                "the version of every member",
+                "At least one member did not respond. Find out why:",
+            )
+            .run("kubectl etcd-health"),
+        );
+    }
+    for (version, members) in versions {
+        let Some(version) = version else { continue };
+        let subject = format!("etcd {version} on {}", members.join(", "));
+        if report.check_minor(target, version, &subject) && version < target.minimum {
+            report.block(item(
+                "patch-too-old",
+                format!("{subject} is too old to upgrade to {target}"),
+                format!(
+                    "Update every member to {} or a later patch release first.",
+                    target.minimum
+                ),
+            ));
+        }
+    }
+    for ((flag, on_command_line), members) in removed {
+        let members = members.join(", ");
+        let remedy = if flag.starts_with("experimental-") && flag != "experimental-enable-v2v3" {
+            "Replace it with the stable flag or --feature-gates entry that `etcd --help` lists in 3.6."
+        } else {
+            "Remove it, and make sure that nothing depends on it."
+        };
+        if on_command_line {
+            report.block(item(
+                "removed-flag",
+                format!("etcd {target} does not start with --{flag}, which is set on {members}"),
+                remedy,
+            ));
+        } else {
+            report.verdict = report.verdict.max(UpgradeVerdict::Warning);
+            report.warnings.push(item(
+                "ignored-setting",
+                format!("etcd {target} ignores the setting {flag} on {members}"),
+                remedy,
+            ));
+        }
+    }
+    if !without_flags.is_empty() {
+        report.not_checked.push(
+            item(
+                "flags",
+                format!("the flags of {}", without_flags.join(", ")),
+                "This access method cannot see them. Run this on each node:",
+            )
+            .run(format!(
+                "sudo kubectl etcd-health --via local --upgrade-to {target}"
+            )),
+        );
+    }
+    if target.checks_v2_store()
+        && assessment
+            .findings
+            .iter()
+            .any(|finding| finding.id == "v2-warn")
+    {
+        report.block(item(
+            "v2-keys",
+            "a member logged at startup that its v2 store contains keys",
+            V2_KEYS_REMEDY,
+        ));
+    }
+    report.not_checked.push(item("v2-store", "v2 content and the stored member lists", "They are only in the data directory. Run this for each member, stopping one at a time:").run(format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}")));
+    report
+}
+
+/// A process whose configuration file or environment is hidden shows none of the usual settings.
+fn has_settings(config: &EtcdConfig) -> bool {
+    ["name", "data-dir", "listen-client-urls"]
+        .iter()
+        .any(|flag| config.flags.contains_key(*flag))
+}
+
+const V2_KEYS_REMEDY: &str = "On 3.5 with --enable-v2, migrate and delete the v2 keys, users and roles. Then lower --snapshot-count until every member has written a new raft snapshot.";
+
+/// Checks one member's files.
+pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> UpgradeReport {
+    let mut report = UpgradeReport::new(target);
+    if data.is_damaged {
+        report.block(
+            item(
+                "damaged",
+                "the files are damaged",
+                "Repair or replace the member first. For details, run:",
+            )
+            .run(format!(
+                "kubectl etcd-health db {}",
+                base::shell::quote(&data.path)
+            )),
+        );
+    }
+    if data.changed_while_read {
+        report.inconclusive(item(
+            "changed",
+            "a consistent state of the files, because they changed during the check",
+            "Stop this member while the others are healthy, and run the check again.",
+        ));
+    }
+    match data.cluster_version {
+        Some(version) => {
+            report.check_minor(
+                target,
+                version,
+                &format!("cluster version {}.{}", version.major, version.minor),
+            );
+        }
+        None => report.not_checked.push(item(
+            "cluster-version",
+            "the cluster version",
+            "These files do not record it.",
+        )),
+    }
+    match &data.v2 {
+        Ok(v2) => report.check_v2(target, v2, data),
+        Err(reason) => report.inconclusive(item(
+            "v2-store",
+            format!("v2 content and the stored member lists, because {reason}"),
+            "Pass a member's whole data directory. A snapshot does not contain the v2 store.",
+        )),
+    }
+    report.not_checked.push(
+        item(
+            "cluster",
+            format!(
+                "the patch release ({} or later is required), the flags and the other members",
+                target.minimum
+            ),
+            "Check the running cluster:",
+        )
+        .run(format!("kubectl etcd-health --upgrade-to {target}")),
+    );
+    report
+}
+
+impl UpgradeTarget {
+    /// 3.6 is the last release that loads the v2 store, and the first that takes its members from v3.
+    fn checks_v2_store(self) -> bool {
+        self.version.minor_pair() == (3, 6)
+    }
+}
+
+impl UpgradeReport {
+    fn new(target: UpgradeTarget) -> Self {
+        Self {
+            schema: "kubectl-etcd-health/upgrade/v1",
+            target: target.to_string(),
+            verdict: UpgradeVerdict::Passed,
+            blockers: Vec::new(),
+            warnings: Vec::new(),
+            not_checked: Vec::new(),
+        }
+    }
+
+    fn block(&mut self, item: UpgradeItem) {
+        self.verdict = UpgradeVerdict::Blocked;
+        self.blockers.push(item);
+    }
+
+    fn inconclusive(&mut self, item: UpgradeItem) {
+        self.verdict = self.verdict.max(UpgradeVerdict::Unknown);
+        self.not_checked.push(item);
+    }
+
+    /// Returns whether `version` has the target's minor version or the one before it.
+    fn check_minor(&mut self, target: UpgradeTarget, version: Version, subject: &str) -> bool {
+        if target.version.skips_a_minor_from(version) {
+            self.block(item(
+                "skips-minor",
+                format!("{subject} cannot be upgraded directly to {target}"),
+                format!(
+                    "Upgrade one minor version at a time, starting with {}.{}.",
+                    version.major,
+                    version.minor.saturating_add(1)
+                ),
+            ));
+        } else if version.minor_pair() > target.version.minor_pair() {
+            self.block(item(
+                "downgrade",
+                format!("{subject} is newer than {target}"),
+                "This would be a downgrade. Follow etcd's downgrade guide instead.",
+            ));
+        } else {
+            return true;
+        }
+        false
+    }
+
+    fn check_v2(&mut self, target: UpgradeTarget, v2: &V2Store, data: &DataDirectory) {
+        if v2.wal_requests > 0 {
+            self.block(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", counted(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
+        }
+        if !target.checks_v2_store() {
+            return;
+        }
+        if v2.keys > 0 {
+            self.block(item(
+                "v2-keys",
+                format!(
+                    "the v2 store contains {}, so etcd {target} would not start",
+                    counted(v2.keys, "key")
+                ),
+                V2_KEYS_REMEDY,
+            ));
+        }
+        if data.changed_while_read || data.is_damaged {
+            return;
+        }
+        let role = |members: &StoredMembers, id: &String| match members.get(id) {
+            Some(true) => "a learner",
+            Some(false) => "a voter",
+            None => "missing",
+        };
+        for id in BTreeSet::from_iter(v2.members.keys().chain(data.v3_members.keys())) {
+            let (old, new) = (role(&v2.members, id), role(&data.v3_members, id));
+            if old != new {
+                self.block(item("member-lists-differ", format!("member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"), format!("Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.", target.minimum)));
+            }
+        }
+    }
+}
+
+fn item(id: &'static str, title: impl Into<String>, remedy: impl Into<String>) -> UpgradeItem {
+    UpgradeItem {
+        id,
+        title: title.into(),
+        remedy: remedy.into(),
+        command: None,
+    }
+}
+
+impl UpgradeItem {
+    fn run(self, command: impl Into<String>) -> Self {
+        Self {
+            command: Some(command.into()),
+            ..self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{MemberObservation, ProbeErrorKind};
+    use crate::rules::assess;
+    use crate::testing::{answered, at, cluster, silence, status};
+
+    fn check(
+        version: &str,
+        target: &str,
+        change: impl FnOnce(&mut MemberObservation),
+    ) -> UpgradeReport {
+        let mut observation = cluster(3);
+        for (index, member) in observation.members.iter_mut().enumerate() {
+            let mut status = status(index);
+            status.version = version.parse().unwrap();
+            member.status = answered(status);
+        }
+        change(at(&mut observation, 2));
+        check_cluster(&assess(observation), target.parse().unwrap())
+    }
+
+    fn ids(items: &[UpgradeItem]) -> Vec<&str> {
+        items.iter().map(|item| item.id).collect()
+    }
+
+    #[test]
+    fn only_a_recent_patch_of_the_previous_minor_can_be_upgraded() {
+        for (version, target, expected) in [
+            ("3.4.45", "3.6", "skips-minor"),
+            ("3.5.31", "3.6", "patch-too-old"),
+            ("3.5.32", "3.6", ""),
+            ("3.6.1", "v3.6.5", ""),
+            ("3.7.0", "3.6", "downgrade"),
+            ("3.5.33", "3.7", "skips-minor"),
+            ("3.6.10", "3.7", "patch-too-old"),
+            ("3.6.11", "3.7", ""),
+        ] {
+            assert_eq!(
+                ids(&check(version, target, |_| ()).blockers).concat(),
+                expected,
+                "{version}"
+            );
+        }
+        assert!("3.8".parse::<UpgradeTarget>().is_err());
+    }
+
+    #[test]
+    fn a_removed_flag_blocks_only_on_the_command_line() {
+        for (target, flag, on_command_line, expected) in [
+            ("3.6", "enable-v2", true, UpgradeVerdict::Blocked),
+            ("3.6", "enable-v2", false, UpgradeVerdict::Warning),
+            (
+                "3.6",
+                "experimental-initial-corrupt-check",
+                true,
+                UpgradeVerdict::Passed,
+            ),
+            (
+                "3.7",
+                "experimental-initial-corrupt-check",
+                true,
+                UpgradeVerdict::Blocked,
+            ),
+        ] {
+            let report = check("3.6.11", target, |member| {
+                let config = &mut member.process.as_mut().unwrap().config;
+                config.flags.insert(flag.to_owned(), "true".to_owned());
+                config
+                    .on_command_line
+                    .extend(on_command_line.then(|| flag.to_owned()));
+            });
+            assert_eq!(report.verdict, expected, "{report:?}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_seen_is_listed() {
+        let report = check("3.5.32", "3.6", |member| {
+            silence(member, ProbeErrorKind::DialTimeout);
+            member.process = None;
+        });
+        assert_eq!(ids(&report.blockers), ["unhealthy"]);
+        assert_eq!(ids(&report.not_checked), ["versions", "flags", "v2-store"]);
+    }
+
+    #[test]
+    fn files_that_changed_during_the_check_do_not_pass() {
+        let data = DataDirectory {
+            path: String::new(),
+            is_damaged: false,
+            changed_while_read: true,
+            cluster_version: None,
+            v3_members: StoredMembers::new(),
+            v2: Ok(V2Store::default()),
+        };
+        assert_eq!(
+            check_data_directory(&data, "3.6".parse().unwrap()).verdict,
+            UpgradeVerdict::Unknown
+        );
+    }
+}
