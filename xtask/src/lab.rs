@@ -45,6 +45,7 @@ pub struct Up {
     which: Which,
     /// The etcd release: 3.4.23, 3.5.0, 3.5.1, 3.5.16 or 3.5.30
     #[arg(long, value_name = "VERSION", default_value = "3.4.23",
+        default_value_if("kubeadm", "true", "3.5.30"),
         value_parser = |text: &str| text.parse::<EtcdRelease>())]
     etcd: EtcdRelease,
     /// Control-plane nodes as kubeadm makes them: kubelets, static pods, stacked etcd

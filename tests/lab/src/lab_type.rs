@@ -276,7 +276,7 @@ impl Lab {
     /// When the member does not come back.
     pub fn use_etcd_image(&self, node: usize, image: Image) -> Result<()> {
         let node = self.node(node);
-        kubeadm::use_etcd(node, image)?;
+        kubeadm::use_etcd(node, &self.binaries, image)?;
         node.restart_etcd()?;
         self.wait_healthy(PATIENCE)
     }
@@ -337,7 +337,7 @@ impl Lab {
     /// When the members do not all get healthy again.
     pub fn heal(&self) -> Result<()> {
         if let Some(Api::Pods(plane)) = &self.api {
-            return kubeadm::heal(self, plane, |node| self.reset(node));
+            return kubeadm::heal(self, plane);
         }
         at_once(self.nodes(), |node| self.reset(node))?;
         if self.members().is_empty() {
@@ -356,13 +356,19 @@ impl Lab {
         Ok(())
     }
 
-    /// Takes every effect of faults and tests off a node, its containers among them.
-    fn reset(&self, node: &Node) -> Result<()> {
+    /// Stops the helper processes of faults and restores the node's network.
+    pub(crate) fn reconnect(&self, node: &Node) -> Result<()> {
         for label in process::labels(&node.lab, &fault::label(node, "")) {
             process::end(&node.lab, &label);
         }
         crate::node::ip(&["link", "set", &node.cable, "up"])?;
         node.in_network(["iptables", "-w", "-F"]).ok()?;
+        Ok(())
+    }
+
+    /// Takes every effect of faults and tests off a node, its containers among them.
+    fn reset(&self, node: &Node) -> Result<()> {
+        self.reconnect(node)?;
         for label in ["engine", "sshd"] {
             node.start_service(label)?;
         }

@@ -47,7 +47,7 @@ pub use error::{LabError, Result};
 pub use etcd::{ContainerState, EtcdSpec, Image, Member, foreign_ca};
 pub use fixture::{Output, advised_replacement, user_command};
 pub use killer::Killer;
-pub use kubeadm::pause_tar;
+pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;
 pub use leash::Leash;
 pub use node::{Engine, Kind, Network, Node, SshAccess, write_runc};

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{LabError, Result};
-use crate::etcd::EtcdSpec;
+use crate::etcd::{EtcdSpec, Image};
 use crate::node::{Engine, Kind};
+use crate::setup::EtcdRelease;
 
 /// What a lab is to be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,10 +46,16 @@ impl LabSpec {
         }
     }
 
-    /// Three control-plane nodes as kubeadm makes them: kubelets, static pods, etcd 3.4.23 stacked.
+    /// Three control-plane nodes as kubeadm makes them: kubelets, static pods, stacked etcd 3.5.
     pub fn kubeadm(name: impl Into<String>) -> Self {
         Self {
             kind: Kind::Kubeadm,
+            // Current upstream images have no shell.
+            etcd: EtcdSpec {
+                release: EtcdRelease::Sid,
+                image: Image::Bare,
+                ..EtcdSpec::default()
+            },
             ..Self::named(name)
         }
     }

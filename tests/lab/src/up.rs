@@ -62,7 +62,7 @@ impl Lab {
             let state = State {
                 engine_version: engine,
                 etcd_version: binaries.version.clone(),
-                image: kubeadm::ETCD_IMAGE.to_owned(),
+                image: kubeadm::etcd_image(&binaries),
                 network,
                 nodes,
                 spec,

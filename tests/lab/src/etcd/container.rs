@@ -197,7 +197,7 @@ impl Node {
     pub fn etcd_log(&self, lines: usize) -> Result<String> {
         match self.kind {
             Kind::Rke1 => self.container_log(NAME, lines),
-            Kind::Kubeadm => StaticPod::of(self, NAME).log(lines),
+            Kind::Kubeadm => Ok(StaticPod::of(self, NAME).log(lines)),
         }
     }
 
@@ -253,20 +253,18 @@ impl Node {
 
     /// Halts etcd's process without ending it.
     pub(crate) fn pause_etcd(&self) -> Result<()> {
-        let container = match self.kind {
-            Kind::Rke1 => NAME.to_owned(),
-            Kind::Kubeadm => StaticPod::of(self, NAME).container()?,
-        };
-        self.docker(["pause", &container]).ok().map(|_| ())
+        match self.kind {
+            Kind::Rke1 => self.docker(["pause", NAME]).ok().map(|_| ()),
+            Kind::Kubeadm => StaticPod::of(self, NAME).signal("STOP"),
+        }
     }
 
     /// Lets a halted etcd go on.
     pub(crate) fn unpause_etcd(&self) -> Result<()> {
-        let container = match self.kind {
-            Kind::Rke1 => NAME.to_owned(),
-            Kind::Kubeadm => StaticPod::of(self, NAME).container()?,
-        };
-        self.docker(["unpause", &container]).ok().map(|_| ())
+        match self.kind {
+            Kind::Rke1 => self.docker(["unpause", NAME]).ok().map(|_| ()),
+            Kind::Kubeadm => StaticPod::of(self, NAME).signal("CONT"),
+        }
     }
 
     /// Takes etcd off the node: no container, no manifest.

@@ -98,15 +98,10 @@ fn needed_libraries(program: &Path) -> Vec<PathBuf> {
 
 /// Makes the image known to a node's engine.
 pub(crate) fn import(node: &Node, tar: &Path, reference: &str) -> Result<()> {
-    import_as(node, tar, reference, "ENV PATH=/usr/local/bin:/bin")
-}
-
-/// The same with another change of its configuration.
-pub(crate) fn import_as(node: &Node, tar: &Path, reference: &str, change: &str) -> Result<()> {
     if node.docker(["image", "inspect", reference]).try_it() {
         return Ok(());
     }
-    node.docker(["import", "--change", change])
+    node.docker(["import", "--change", "ENV PATH=/usr/local/bin:/bin"])
         .arg(tar)
         .arg(reference)
         .ok()

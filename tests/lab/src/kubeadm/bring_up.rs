@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use super::control_plane::ControlPlane;
-use super::{documents, etcd_growth, images, kubelet};
+use super::documents::Documents;
+use super::release::Release;
+use super::{StaticPod, etcd_growth, heal, images, kubelet};
 use crate::error::{LabError, Result};
 use crate::etcd::{CertificateFor, EtcdCtl, Golden, Pki, seed};
 use crate::node::{Network, Node, SshKeys, boot, prepare, storage_driver};
@@ -42,11 +44,18 @@ pub(crate) fn bring_up(
         "client",
         &CertificateFor::client("kubectl-etcd-lab", Some("system:masters")),
     )?;
+    let release = Release::installed()?;
+    let runtime = release.runtime();
+    let documents = Documents {
+        release: &release,
+        etcd_version: &binaries.version,
+        balancer: network.host(),
+        nodes,
+    };
     let driver = storage_driver(&folder);
-    let images = images::all(binaries)?;
-    stage("images are packed");
     at_once(nodes, |node| {
         prepare(node, nodes, &spec.engine, driver, keys)?;
+        runtime.install(node, driver)?;
         kubelet::install(node)?;
         network.connect(node.index)?;
         boot(node)
@@ -55,14 +64,16 @@ pub(crate) fn bring_up(
     let engine = std::thread::scope(|scope| {
         let engines = scope.spawn(|| {
             let versions = at_once(nodes, |node| {
-                let version = node.wait_engine()?;
-                images::import_all(node, &images, spec.etcd.image)?;
+                let version = runtime.wait(node)?;
+                images::load_control_plane(node, &release)?;
+                images::use_etcd(node, binaries, spec.etcd.image)?;
+                heal::save_images(node)?;
                 Ok(version)
             });
             stage("their engines have the images");
             versions
         });
-        write_files(&pki, nodes, network)?;
+        write_files(&pki, &documents)?;
         stage("kubeadm has written certificates and manifests");
         let ctl = EtcdCtl {
             program: binaries.etcdctl.clone(),
@@ -83,18 +94,18 @@ pub(crate) fn bring_up(
     let plane = ControlPlane::of(folder, nodes.to_vec(), network.host())?;
     plane.balancer.start(nodes)?;
     at_once(nodes, kubelet::enable)?;
-    plane.wait_ready()?;
-    stage("an API server answers");
     plane.wait_every_server()?;
     stage("every API server answers");
-    finish(nodes, network)?;
+    finish(&documents)?;
     stage("kubeadm has registered the control planes");
     plane.wait_nodes()?;
     stage("nodes are ready");
-    // A kubelet whose pods began without an API server makes their mirror pods a minute later,
-    // a fresh one at once. Not sooner: it rejects for ever an etcd pod that it meets while its
-    // Node has no ephemeral-storage yet.
-    at_once(nodes, |node| node.kill_service(kubelet::SERVICE, "TERM"))?;
+    if release.minor < 32 {
+        // An older kubelet whose pods started without an API server creates their mirror pods a minute
+        // later, unless it is restarted. Restarting it before its Node reports ephemeral storage would
+        // make it reject the etcd pod permanently.
+        at_once(nodes, |node| node.kill_service(kubelet::SERVICE, "TERM"))?;
+    }
     plane.wait_mirror_pods()?;
     stage("mirror pods are there");
     Ok(engine)
@@ -110,7 +121,7 @@ pub(crate) fn take_golden(nodes: &[Node], folder: &Path) -> Result<()> {
     taken.map(|_| ())
 }
 
-/// Runs kubeadm on a node, with a document on its stdin's place.
+/// Runs kubeadm on a node, with a configuration file.
 fn kubeadm(node: &Node, document: &str, words: &[&str]) -> Result<String> {
     let path = "/run/lab/kubeadm.yaml";
     let file = node.host_path(path);
@@ -122,14 +133,15 @@ fn kubeadm(node: &Node, document: &str, words: &[&str]) -> Result<String> {
 }
 
 /// Certificates, kubeconfigs, kubelet configuration and manifests of every node.
-fn write_files(pki: &Pki, nodes: &[Node], network: &Network) -> Result<()> {
+fn write_files(pki: &Pki, documents: &Documents<'_>) -> Result<()> {
+    let nodes = documents.nodes;
     let first = &nodes[0];
     for node in nodes {
         let folder = node.host_path(&format!("{PKI}/etcd"));
         fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
         pki.install("ca", &folder.join("ca.crt"), &folder.join("ca.key"))?;
     }
-    let document = documents::init(first, network.host(), &nodes[..1]);
+    let document = documents.of(first);
     for authority in ["ca", "front-proxy-ca", "sa"] {
         // The phase of the service accounts' key takes no configuration.
         if authority == "sa" {
@@ -148,36 +160,40 @@ fn write_files(pki: &Pki, nodes: &[Node], network: &Network) -> Result<()> {
             Run::new("cp").arg("-a").arg(&from).arg(&to).ok()?;
         }
     }
+    let skipped = match documents.release.minor {
+        ..26 => LATER.to_owned(),
+        _ => format!("{LATER},show-join-command"),
+    };
     at_once(nodes, |node| {
-        let document = documents::init(node, network.host(), &nodes[..=node.index]);
-        kubeadm(node, &document, &["init", "--skip-phases", LATER])
-    })
-    .map(|_| ())
-}
-
-/// What kubeadm does with an API server: its configuration goes up, nodes get labels and taints.
-fn finish(nodes: &[Node], network: &Network) -> Result<()> {
-    let first = &nodes[0];
-    let endpoint = network.host();
-    let document = documents::init(first, endpoint, &nodes[..1]);
-    for phase in [
-        &["upload-config", "all"][..],
-        &["mark-control-plane"][..],
-        &["bootstrap-token"][..],
-    ] {
-        let words: Vec<&str> = ["init", "phase"].iter().chain(phase).copied().collect();
-        kubeadm(first, &document, &words)?;
-    }
-    at_once(&nodes[1..], |node| {
-        let document = documents::join(node);
-        for phase in ["update-status", "mark-control-plane"] {
-            kubeadm(
-                node,
-                &document,
-                &["join", "phase", "control-plane-join", phase],
-            )?;
+        kubeadm(
+            node,
+            &documents.of(node),
+            &["init", "--skip-phases", &skipped],
+        )?;
+        // One instance of each is enough. It uses the balancer, so it survives the loss of any member.
+        for component in ["controller-manager", "scheduler"] {
+            if node.index == 0 {
+                kubelet::set_server(node, component, documents.balancer)?;
+            } else {
+                let manifest = StaticPod::of(node, &format!("kube-{component}")).manifest();
+                fs::remove_file(&manifest).map_err(LabError::file("remove", &manifest))?;
+            }
         }
         Ok(())
     })
     .map(|_| ())
+}
+
+/// Runs the phases that need an API server.
+fn finish(documents: &Documents<'_>) -> Result<()> {
+    let phase = |node: &Node, name: &[&str]| {
+        kubeadm(
+            node,
+            &documents.of(node),
+            &[&["init", "phase"], name].concat(),
+        )
+    };
+    phase(&documents.nodes[0], &["upload-config", "all"])?;
+    phase(&documents.nodes[0], &["bootstrap-token"])?;
+    at_once(documents.nodes, |node| phase(node, &["mark-control-plane"])).map(|_| ())
 }

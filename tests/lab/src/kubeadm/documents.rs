@@ -1,72 +1,121 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::net::Ipv4Addr;
+use std::path::Path;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::balancer::PORT;
-use super::images::PAUSE;
+use super::images::{PAUSE, REPOSITORY};
+use super::release::Release;
+use super::runtime::Runtime;
+use crate::etcd::initial_cluster;
 use crate::node::Node;
 
-/// Kubernetes' version, as kubeadm wants it.
-pub(super) const VERSION: &str = "v1.20.2";
+/// The controllers that the tests need. Every other one only costs CPU time.
+const CONTROLLERS: &str = "nodelifecycle,serviceaccount,serviceaccount-token,root-ca-cert-publisher,resourcequota,job,cronjob";
+/// The default is under /usr, which is read-only on the nodes.
+const VOLUME_PLUGINS: &str = "/var/lib/kubelet/volume-plugins";
 
-/// What `kubeadm init` is told on a node. The members that it finds already there are given as
-/// `kubeadm join` would write them: `--initial-cluster` with the list of that moment.
-pub(super) fn init(node: &Node, endpoint: Ipv4Addr, members: &[Node]) -> String {
-    let mut extra = Map::new();
-    if members.len() > 1 {
-        let list: Vec<String> = members
-            .iter()
-            .map(|member| format!("{}={}", member.member_name(), member.peer_url()))
-            .collect();
-        extra.insert("initial-cluster".to_owned(), json!(list.join(",")));
-        extra.insert("initial-cluster-state".to_owned(), json!("existing"));
+/// The configuration of `kubeadm init` for the nodes of a cluster.
+pub(super) struct Documents<'a> {
+    pub(super) release: &'a Release,
+    pub(super) etcd_version: &'a str,
+    pub(super) balancer: Ipv4Addr,
+    pub(super) nodes: &'a [Node],
+}
+
+impl Documents<'_> {
+    /// The configuration file of a node, as a YAML stream of JSON documents.
+    pub(super) fn of(&self, node: &Node) -> String {
+        [self.init(node), self.cluster(node), kubelet()]
+            .map(|document| format!("---\n{document:#}\n"))
+            .concat()
     }
-    let cluster = json!({
-        "apiVersion": "kubeadm.k8s.io/v1beta2",
-        "kind": "ClusterConfiguration",
-        "kubernetesVersion": VERSION,
-        "controlPlaneEndpoint": format!("{endpoint}:{PORT}"),
-        "etcd": {"local": {"dataDir": "/var/lib/etcd", "extraArgs": extra}},
-    });
-    let init = json!({
-        "apiVersion": "kubeadm.k8s.io/v1beta2",
-        "kind": "InitConfiguration",
-        "localAPIEndpoint": local_endpoint(node),
-        "nodeRegistration": registration(node),
-    });
-    documents(&[init, cluster, kubelet()])
-}
 
-/// What `kubeadm join phase …` is told on a node.
-pub(super) fn join(node: &Node) -> String {
-    documents(&[json!({
-        "apiVersion": "kubeadm.k8s.io/v1beta2",
-        "kind": "JoinConfiguration",
-        "discovery": {"file": {"kubeConfigPath": "/etc/kubernetes/admin.conf"}},
-        "controlPlane": {"localAPIEndpoint": local_endpoint(node)},
-        "nodeRegistration": registration(node),
-    })])
-}
+    fn api_version(&self) -> &'static str {
+        match self.release.minor {
+            ..22 => "kubeadm.k8s.io/v1beta2",
+            22..31 => "kubeadm.k8s.io/v1beta3",
+            _ => "kubeadm.k8s.io/v1beta4",
+        }
+    }
 
-fn local_endpoint(node: &Node) -> Value {
-    json!({"advertiseAddress": node.address, "bindPort": PORT})
-}
+    /// Extra arguments are a list in v1beta4, and a map in earlier versions.
+    fn arguments(&self, pairs: &[(&str, &str)]) -> Value {
+        if self.release.minor < 31 {
+            return pairs.iter().copied().collect();
+        }
+        pairs
+            .iter()
+            .map(|(name, value)| json!({"name": name, "value": value}))
+            .collect()
+    }
 
-fn registration(node: &Node) -> Value {
-    json!({
-        "name": node.name,
-        "criSocket": "/var/run/dockershim.sock",
-        "kubeletExtraArgs": {
-            "node-ip": node.address,
-            // No pod network: every pod of the lab uses its node's.
-            "network-plugin": "",
-            // An empty list is a default to kubeadm's own file; only the flag says "none".
-            "enforce-node-allocatable": "",
-            "pod-infra-container-image": PAUSE,
-        },
-    })
+    fn init(&self, node: &Node) -> Value {
+        let address = node.address.to_string();
+        let mut flags = vec![
+            ("node-ip", address.as_str()),
+            // kubeadm replaces an empty list in the configuration file with the default.
+            ("enforce-node-allocatable", ""),
+            ("housekeeping-interval", "1m"),
+        ];
+        if self.release.runtime() == Runtime::Docker {
+            flags.extend([("network-plugin", ""), ("pod-infra-container-image", PAUSE)]);
+        }
+        json!({
+            "apiVersion": self.api_version(),
+            "kind": "InitConfiguration",
+            "localAPIEndpoint": {"advertiseAddress": address, "bindPort": PORT},
+            "nodeRegistration": {
+                "name": node.name,
+                "criSocket": self.release.runtime().socket(),
+                "kubeletExtraArgs": self.arguments(&flags),
+            },
+        })
+    }
+
+    fn cluster(&self, node: &Node) -> Value {
+        // With the defaults, a busy test machine causes elections.
+        let mut etcd = vec![("heartbeat-interval", "250"), ("election-timeout", "2500")];
+        // `kubeadm join` lists the members that exist when the node joins.
+        let members = initial_cluster(&self.nodes[..=node.index]);
+        if node.index > 0 {
+            etcd.extend([
+                ("initial-cluster", members.as_str()),
+                ("initial-cluster-state", "existing"),
+            ]);
+        }
+        json!({
+            "apiVersion": self.api_version(),
+            "kind": "ClusterConfiguration",
+            "kubernetesVersion": self.release.version,
+            "imageRepository": REPOSITORY,
+            "controlPlaneEndpoint": format!("{}:{PORT}", self.balancer),
+            "etcd": {"local": {
+                "dataDir": "/var/lib/etcd",
+                "imageTag": format!("{}-0", self.etcd_version),
+                "extraArgs": self.arguments(&etcd),
+            }},
+            "apiServer": self.component(&[]),
+            "scheduler": self.component(&[("leader-elect", "false")]),
+            "controllerManager": self.component(&[
+                ("leader-elect", "false"),
+                ("controllers", CONTROLLERS),
+                ("flex-volume-plugin-dir", VOLUME_PLUGINS),
+            ]),
+        })
+    }
+
+    /// A control-plane component whose binary and C library are mounted from the host.
+    fn component(&self, flags: &[(&str, &str)]) -> Value {
+        let mounts = [
+            ("bin", self.release.directory.as_path(), "/usr/local/bin"),
+            ("lib", Path::new("/lib"), "/lib"),
+        ];
+        let volumes = mounts.map(|(name, from, to)| json!({"name": name, "hostPath": from, "mountPath": to, "readOnly": true}));
+        json!({"extraArgs": self.arguments(flags), "extraVolumes": volumes})
+    }
 }
 
 fn kubelet() -> Value {
@@ -74,11 +123,16 @@ fn kubelet() -> Value {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
         "cgroupDriver": "cgroupfs",
-        // The node's pods are in the cgroup of its engine, like all its containers.
+        // Without pod cgroups, the kubelet never kills the processes of an "orphaned" one.
         "cgroupsPerQOS": false,
+        // Fail instead of writing a sysctl.
+        "protectKernelDefaults": true,
+        "oomScoreAdj": 0,
+        "makeIPTablesUtilChains": false,
+        "volumePluginDir": VOLUME_PLUGINS,
+        "resolvConf": "/etc/resolv.conf",
         "failSwapOn": false,
-        // The disk is the whole machine's: its fill is no pressure on the node,
-        // and a local image that was collected cannot be pulled again.
+        // The disk belongs to the host, and an image that was collected cannot be pulled again.
         "evictionHard": {
             "memory.available": "0%",
             "nodefs.available": "0%",
@@ -88,12 +142,4 @@ fn kubelet() -> Value {
         "imageGCHighThresholdPercent": 100,
         "imageGCLowThresholdPercent": 99,
     })
-}
-
-/// JSON is YAML.
-fn documents(documents: &[Value]) -> String {
-    documents
-        .iter()
-        .map(|document| format!("---\n{document:#}\n"))
-        .collect()
 }

@@ -1,34 +1,80 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::path::{Path, PathBuf};
+
 use super::control_plane::ControlPlane;
-use super::images;
-use super::kubelet::SERVICE;
+use super::kubelet;
+use super::runtime::Runtime;
 use crate::error::Result;
 use crate::etcd::Golden;
 use crate::lab_type::Lab;
-use crate::node::Node;
+use crate::node::{Node, boot};
+use crate::run::Run;
 use crate::wait::{PATIENCE, at_once};
+use crate::{fault, process};
 
-/// Puts every node back to the state in which the lab came up: kubelets ended, every container
-/// removed, files restored, kubelets started. The API servers start anew, too: one that has seen
-/// revisions which etcd no longer has would wait for them.
-pub(crate) fn heal(
-    lab: &Lab,
-    plane: &ControlPlane,
-    reset: impl Fn(&Node) -> Result<()> + Sync,
-) -> Result<()> {
+/// Reboots every node with the files that it had when the lab came up. Nothing less is enough: API
+/// servers would wait for revisions that etcd no longer has, and kubelets would keep their back-off.
+pub(crate) fn heal(lab: &Lab, plane: &ControlPlane) -> Result<()> {
     let golden = Golden::of(&lab.folder());
     at_once(lab.nodes(), |node| {
-        node.stop_service_with(SERVICE, "KILL")?;
-        reset(node)?;
-        images::use_etcd(node, lab.spec().etcd.image)?;
+        lab.reconnect(node)?;
+        fault::take_away(node)?;
+        // The kernel kills all processes of a PID namespace when its first one exits.
+        process::end(&node.lab, &node.init_label());
+        remove_cgroups(node);
+        let images = Runtime::of(node).data_dir();
+        let state = [
+            images,
+            "/run/lab",
+            "/var/lib/kubelet/pods",
+            "/var/log/pods",
+            "/var/log/containers",
+        ];
+        Run::new("rm")
+            .args(["-rf", "--one-file-system"])
+            .args(state.map(|path| node.host_path(path)))
+            .ok()?;
+        copy(&saved_images(node), &node.host_path(images))?;
         golden.restore(node)
     })?;
-    at_once(lab.nodes(), |node| node.start_service(SERVICE))?;
+    at_once(lab.nodes(), |node| {
+        boot(node)?;
+        Runtime::of(node).wait(node)?;
+        kubelet::enable(node)
+    })?;
     plane.balancer.start(&plane.nodes)?;
-    lab.wait_healthy(PATIENCE)?;
-    plane.wait_every_server()?;
-    plane.wait_mirror_pods()?;
-    // A kubelet that has just started says for some seconds that its node is not ready.
-    plane.wait_nodes()
+    plane.wait_settled()?;
+    lab.wait_healthy(PATIENCE)
+}
+
+/// Saves the state of the container runtime while it has images but no containers.
+pub(super) fn save_images(node: &Node) -> Result<()> {
+    node.stop_service("engine")?;
+    copy(
+        &node.host_path(Runtime::of(node).data_dir()),
+        &saved_images(node),
+    )?;
+    node.start_service("engine")?;
+    Runtime::of(node).wait(node).map(|_| ())
+}
+
+fn saved_images(node: &Node) -> PathBuf {
+    node.folder().join("images")
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    Run::new("cp")
+        .args(["-a", "--reflink=auto"])
+        .args([from, to])
+        .ok()
+        .map(|_| ())
+}
+
+/// Removes the cgroups of a stopped node, so that they do not accumulate.
+fn remove_cgroups(node: &Node) {
+    let script = r#"find "/sys/fs/cgroup$1" /sys/fs/cgroup/*"$1" -type d -delete"#;
+    Run::new("sh")
+        .args(["-c", script, "sh", &node.cgroup()])
+        .try_it();
 }

@@ -1,85 +1,87 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs;
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
 
+use serde_json::json;
+
+use super::release::Release;
+use super::runtime::Runtime;
 use crate::error::{LabError, Result};
-use crate::etcd::{Image, image_tar, import_as, tar_of};
+use crate::etcd::{Image, image_tar, tar_of};
+use crate::lock::FileLock;
 use crate::node::Node;
-use crate::setup::{EtcdBinaries, KubernetesBinary, cache_root, kubernetes};
+use crate::run::Run;
+use crate::setup::{EtcdBinaries, cache_root};
 
-/// The names under which kubeadm v1.20.2 expects its images.
-pub(crate) const ETCD: &str = "k8s.gcr.io/etcd:3.4.13-0";
-pub(super) const PAUSE: &str = "k8s.gcr.io/pause:3.2";
+/// The registry in all image names. An accidental pull stays on the node's loopback interface.
+pub(super) const REPOSITORY: &str = "localhost";
+pub(super) const PAUSE: &str = "localhost/pause:lab";
 
-/// What holds a pod's namespaces: waits for the signal to end.
+/// Holds the namespaces of a pod until it is told to stop.
 const PAUSE_PROGRAM: &str =
     "#!/bin/sh\ntrap 'exit 0' TERM INT\nwhile :; do\n    sleep 86400 &\n    wait\ndone\n";
 
-/// An image to make known to every node's engine.
-#[derive(Debug)]
-pub(super) struct NodeImage {
-    pub(super) reference: String,
-    pub(super) tar: PathBuf,
-    /// A change for `docker import`.
-    pub(super) change: &'static str,
+/// The name of the etcd image. kubeadm chooses etcd's flags by its tag.
+pub(crate) fn etcd_image(etcd: &EtcdBinaries) -> String {
+    format!("{REPOSITORY}/etcd:{}-0", etcd.version)
 }
 
-const PATH: &str = "ENV PATH=/usr/local/bin:/bin";
-
-/// All of a node's images, their tars made the first time.
-pub(super) fn all(binaries: &EtcdBinaries) -> Result<Vec<NodeImage>> {
-    let mut images = vec![NodeImage {
-        reference: PAUSE.to_owned(),
-        tar: pause_tar()?,
-        change: "ENTRYPOINT [\"/pause\"]",
-    }];
-    for image in [Image::Shell, Image::Bare] {
-        images.push(NodeImage {
-            reference: etcd_variant(image).to_owned(),
-            tar: image_tar(binaries, image)?,
-            change: PATH,
-        });
+/// Loads the pause image, which also stands in for the control-plane images. Their binaries are
+/// mounted from the host, which saves importing 200 MB into each node.
+pub(super) fn load_control_plane(node: &Node, release: &Release) -> Result<()> {
+    let mut names = vec![PAUSE.to_owned()];
+    for component in ["apiserver", "controller-manager", "scheduler"] {
+        names.push(format!("{REPOSITORY}/kube-{component}:{}", release.version));
     }
-    for binary in [
-        KubernetesBinary::ApiServer,
-        KubernetesBinary::ControllerManager,
-        KubernetesBinary::Scheduler,
-    ] {
-        let name = binary.name();
-        images.push(NodeImage {
-            reference: format!("k8s.gcr.io/{name}:v1.20.2"),
-            tar: tar_of(
-                &format!("{name}-v1.20.2"),
-                &[(kubernetes(binary)?, format!("usr/local/bin/{name}"))],
-            )?,
-            change: PATH,
-        });
-    }
-    Ok(images)
+    let archive = archive(&pause_tar()?, &release.version, &names, "/pause")?;
+    Runtime::of(node).load(node, &archive)
 }
 
-/// Both are there under names of their own; kubeadm's name is given to one of them.
-fn etcd_variant(image: Image) -> &'static str {
-    match image {
-        Image::Shell => "kubectl-etcd-lab/etcd:shell",
-        Image::Bare => "kubectl-etcd-lab/etcd:bare",
-    }
+/// Loads a variant of the etcd image. It takes effect when the container next starts.
+pub(crate) fn use_etcd(node: &Node, etcd: &EtcdBinaries, image: Image) -> Result<()> {
+    let archive = archive(
+        &image_tar(etcd, image)?,
+        "image",
+        &[etcd_image(etcd)],
+        "etcd",
+    )?;
+    Runtime::of(node).load(node, &archive)
 }
 
-/// Makes a node's images known to its engine.
-pub(super) fn import_all(node: &Node, images: &[NodeImage], etcd: Image) -> Result<()> {
-    for image in images {
-        import_as(node, &image.tar, &image.reference, image.change)?;
+/// Wraps one layer in the format of `docker save`, and caches the result next to the layer.
+fn archive(layer: &Path, suffix: &str, names: &[String], entrypoint: &str) -> Result<PathBuf> {
+    let path = layer.with_extension(format!("{suffix}.tar"));
+    let _lock = FileLock::take(&cache_root().join("locks/images"))?;
+    if path.is_file() {
+        return Ok(path);
     }
-    use_etcd(node, etcd)
-}
-
-/// Gives kubeadm's name to one of the etcd images: it counts from the container's next start.
-pub(crate) fn use_etcd(node: &Node, image: Image) -> Result<()> {
-    node.docker(["tag", etcd_variant(image), ETCD])
-        .ok()
-        .map(|_| ())
+    let checksum = Run::new("sha256sum").arg(layer).ok()?;
+    let digest = checksum.split(' ').next().unwrap_or_default();
+    let config = json!({
+        "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" },
+        "os": "linux",
+        // Collecting garbage less often makes the control plane cheaper to start.
+        "config": {"Env": ["PATH=/usr/local/bin:/bin", "GOGC=300"], "Entrypoint": [entrypoint]},
+        "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{digest}")]},
+    });
+    let manifest = json!([{"Config": "config.json", "RepoTags": names, "Layers": ["layer.tar"]}]);
+    let write = || {
+        let unfinished = path.with_extension("unfinished");
+        let mut tar = tar::Builder::new(File::create(&unfinished)?);
+        tar.append_path_with_name(layer, "layer.tar")?;
+        for (name, document) in [("config.json", &config), ("manifest.json", &manifest)] {
+            let text = document.to_string();
+            let mut header = tar::Header::new_gnu();
+            header.set_mode(0o644);
+            header.set_size(text.len() as u64);
+            tar.append_data(&mut header, name, text.as_bytes())?;
+        }
+        tar.finish()?;
+        fs::rename(&unfinished, &path)
+    };
+    write().map_err(LabError::file("write", &path))?;
+    Ok(path)
 }
 
 /// The files of an image whose program `/pause` only waits.
@@ -87,6 +89,7 @@ pub(crate) fn use_etcd(node: &Node, image: Image) -> Result<()> {
 /// # Errors
 /// They cannot be written.
 pub fn pause_tar() -> Result<PathBuf> {
+    let _lock = FileLock::take(&cache_root().join("locks/pause"))?;
     let program = cache_root().join("images/pause");
     if let Some(folder) = program.parent() {
         fs::create_dir_all(folder).map_err(LabError::file("create", folder))?;

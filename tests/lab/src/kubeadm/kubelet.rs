@@ -1,57 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
+use std::net::Ipv4Addr;
 
+use super::balancer::PORT;
+use super::runtime::UNPRIVILEGED;
 use crate::error::{LabError, Result};
 use crate::node::{Node, write_program};
-use crate::run::search_path;
 use crate::setup::{KubernetesBinary, kubernetes};
 
-/// The label of the node's service.
+/// The name of the node's service.
 pub(super) const SERVICE: &str = "kubelet";
-/// The kubelet waits for this file, as a freshly installed one waits for kubeadm's.
-const READY: &str = "/etc/lab/kubelet-may-run";
-/// What the kubelet sets in the kernel, for the whole machine: here it gets files of its own.
-/// (k8s `pkg/kubelet/cm/container_manager_linux.go`, setupKernelTunables)
-const SYSCTLS: &[&str] = &[
-    "vm/overcommit_memory",
-    "vm/panic_on_oom",
-    "kernel/panic",
-    "kernel/panic_on_oops",
-    "kernel/keys/root_maxkeys",
-    "kernel/keys/root_maxbytes",
-];
+/// The service waits for this file, which a reboot removes.
+const ENABLED: &str = "/run/lab/kubelet-enabled";
 
-/// Writes the node's kubelet service, with the command line of kubeadm's systemd drop-in
-/// (`10-kubeadm.conf`).
+/// Confines a prepared node and adds a kubelet service with the command line of kubeadm's systemd unit.
 pub(super) fn install(node: &Node) -> Result<()> {
-    let kubelet = kubernetes(KubernetesBinary::Kubelet)?;
-    let sysctls = SYSCTLS.join(" ");
+    let init = node.host_path("/etc/lab/init");
+    fs::rename(&init, init.with_extension("node")).map_err(LabError::file("rename", &init))?;
+    write_program(
+        &init,
+        &include_str!("confine.sh").replace("@CGROUP@", &node.cgroup()),
+    )?;
+    let kubelet = kubernetes(KubernetesBinary::Kubelet)?.display().to_string();
     let service = format!(
         r#"#!/bin/sh
-[ -e {READY} ] || {{ sleep 0.1; exit 0; }}
-for name in {sysctls}; do
-    own=/run/lab/sysctl/$name
-    [ -e "$own" ] && continue
-    mkdir -p "${{own%/*}}"
-    cat "/proc/sys/$name" >"$own"
-    mount --bind "$own" "/proc/sys/$name"
-done
+until [ -e {ENABLED} ]; do sleep 0.3; done
 . /var/lib/kubelet/kubeadm-flags.env
-PATH='{path}'
-export PATH
-exec {kubelet} --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \
+GOGC=300 exec {UNPRIVILEGED} {} \
+    --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \
     --kubeconfig=/etc/kubernetes/kubelet.conf --config=/var/lib/kubelet/config.yaml \
     $KUBELET_KUBEADM_ARGS
 "#,
-        path = search_path(),
-        kubelet = kubelet.display(),
+        base::shell::quote(&kubelet),
     );
     write_program(&node.host_path("/etc/lab/services/kubelet"), &service)
 }
 
-/// Lets it run.
+/// Lets the kubelet start.
 pub(super) fn enable(node: &Node) -> Result<()> {
-    let path = node.host_path(READY);
+    let path = node.host_path(ENABLED);
     fs::write(&path, "").map_err(LabError::file("write", &path))
+}
+
+/// Points the kubeconfig of a component at an API server. Returns whether that changed the file.
+pub(super) fn set_server(node: &Node, component: &str, address: Ipv4Addr) -> Result<bool> {
+    let path = node.host_path(&format!("/etc/kubernetes/{component}.conf"));
+    let old = fs::read_to_string(&path).map_err(LabError::file("read", &path))?;
+    let new: String = old
+        .lines()
+        .map(|line| match line.split_once("server: ") {
+            Some((indent, _)) => format!("{indent}server: https://{address}:{PORT}\n"),
+            None => format!("{line}\n"),
+        })
+        .collect();
+    fs::write(&path, &new).map_err(LabError::file("write", &path))?;
+    Ok(new != old)
 }

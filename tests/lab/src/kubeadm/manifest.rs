@@ -50,9 +50,10 @@ pub(super) fn with_flag(manifest: &str, name: &str, value: &str) -> String {
 
 fn with_user(manifest: &str, user: &str) -> String {
     let (uid, gid) = user.split_once(':').unwrap_or((user, user));
+    // On the container, because current manifests already have a security context on the pod.
     let context =
-        format!("spec:\n  securityContext:\n    runAsUser: {uid}\n    runAsGroup: {gid}\n");
-    manifest.replacen("spec:\n", &context, 1)
+        format!("    securityContext: {{runAsUser: {uid}, runAsGroup: {gid}}}\n    image:");
+    manifest.replacen("    image:", &context, 1)
 }
 
 /// The command of a manifest as kubeadm writes it: one word a line.
@@ -86,10 +87,10 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_the_pods() {
+    fn the_user_is_set_on_the_container() {
         let changed = with_user(MANIFEST, "7:8");
-        assert!(changed.contains(
-            "spec:\n  securityContext:\n    runAsUser: 7\n    runAsGroup: 8\n  containers:"
-        ));
+        assert!(
+            changed.contains("securityContext: {runAsUser: 7, runAsGroup: 8}\n    image: etcd")
+        );
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The second lab: a stacked-etcd cluster of kubeadm's, with real kubelets and static pods.
-//! What is kubeadm's own output and what is not stands in `docs/development/lab.md`.
+//! A kubeadm cluster with stacked etcd, real kubelets and static pods.
+//! See `docs/development/kubeadm-lab.md`.
 
 mod balancer;
 mod bring_up;
@@ -12,12 +12,15 @@ mod heal;
 mod images;
 mod kubelet;
 mod manifest;
+mod release;
+mod runtime;
 mod static_pod;
 
 pub(crate) use bring_up::{bring_up, take_golden};
 pub(crate) use control_plane::ControlPlane;
+pub use control_plane::KubeletEndpoint;
 pub(crate) use heal::heal;
 pub use images::pause_tar;
-pub(crate) use images::{ETCD as ETCD_IMAGE, use_etcd};
+pub(crate) use images::{etcd_image, use_etcd};
 pub(crate) use manifest::run_changed;
 pub(crate) use static_pod::StaticPod;
