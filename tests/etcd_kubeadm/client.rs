@@ -65,6 +65,8 @@ impl Client {
                     figures.longest_gap = figures.longest_gap.max(last.elapsed());
                     last = Instant::now();
                     in_a_row = 0;
+                    // Leave CPU time to the cluster.
+                    pause(0, &told);
                 } else {
                     figures.failed += 1;
                     in_a_row += 1;

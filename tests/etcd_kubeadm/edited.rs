@@ -4,8 +4,6 @@
 use std::fs;
 use std::path::Path;
 
-use lab::PATIENCE;
-
 use crate::stand::{Stand, wait_until};
 
 /// As people and kubeadm do it: whole, and by a rename.
@@ -15,17 +13,14 @@ fn put(text: &str, manifest: &Path) {
     fs::rename(&beside, manifest).unwrap();
 }
 
-#[test]
-fn a_manifest_edited_after_the_plan_is_left_as_it_is() {
-    let stand = Stand::broken(1);
+pub fn an_edit_after_planning_is_refused(stand: &Stand) {
     let manifest = stand.manifest(1);
     let name = stand.name(1);
     let members = stand.lab.member_list(0).unwrap();
     let mut child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"lock\"");
-    let edited = fs::read_to_string(&manifest).unwrap().replace(
-        "    - --name=",
-        "    - --heartbeat-interval=200\n    - --name=",
-    );
+    let edited = fs::read_to_string(&manifest)
+        .unwrap()
+        .replace("    - --name=", "    - --max-wals=7\n    - --name=");
     put(&edited, &manifest);
     let code = child.wait().unwrap().code();
     let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
@@ -36,20 +31,21 @@ fn a_manifest_edited_after_the_plan_is_left_as_it_is() {
     let after = stand.lab.member_list(0).unwrap();
     assert_eq!(format!("{members:?}"), format!("{after:?}"));
     stand.assert_no_helpers();
-    // Begun again, the plan is made from what is there: the edit comes along.
-    let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    let new = fs::read_to_string(&manifest).unwrap();
-    assert!(new.contains("- --heartbeat-interval=200\n"), "{new}");
-    stand.assert_whole();
 }
 
-#[test]
-fn a_manifest_that_reappears_stops_the_run_and_both_are_kept() {
-    let stand = Stand::broken(2);
-    let (manifest, name) = (stand.manifest(2), stand.name(2));
-    let old = fs::read_to_string(&manifest).unwrap();
-    let mut child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"remove\"");
+pub fn the_edit_is_in_the_new_manifest(stand: &Stand) {
+    let new = fs::read_to_string(stand.manifest(1)).unwrap();
+    assert!(new.contains("- --max-wals=7\n"), "{new}");
+}
+
+pub fn a_manifest_that_reappears_stops_the_run(stand: &Stand) {
+    let (manifest, name) = (stand.manifest(1), stand.name(1));
+    let kept = stand
+        .lab
+        .node(1)
+        .host_path("/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped");
+    let old = fs::read_to_string(&kept).unwrap();
+    let mut child = stand.run_until(&["resume"], r#""step":"remove""#);
     // A configuration manager puts its file back; another word tells it from the one set aside.
     let theirs = old.replace("metadata:\n", "metadata:\n  generateName: theirs\n");
     put(&theirs, &manifest);
@@ -58,10 +54,6 @@ fn a_manifest_that_reappears_stops_the_run_and_both_are_kept() {
     assert_ne!(code, Some(0), "{said}");
     assert!(said.contains("somebody has put a manifest into"), "{said}");
     assert!(said.contains("resume"), "{said}");
-    let kept = stand
-        .lab
-        .node(2)
-        .host_path("/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped");
     let are_both_there = || {
         assert_eq!(fs::read_to_string(&manifest).unwrap(), theirs);
         assert_eq!(fs::read_to_string(&kept).unwrap(), old);
@@ -81,16 +73,11 @@ fn a_manifest_that_reappears_stops_the_run_and_both_are_kept() {
         let asked = pods.args(["-n", "kube-system", "get", "pod", &pod]);
         !asked.try_it()
     });
-    let output = stand.replace(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    stand.assert_whole();
 }
 
-#[test]
-fn two_members_with_one_name_are_both_named() {
-    let stand = Stand::new();
-    let (name, other) = (stand.name(1), stand.name(2));
-    let manifest = stand.manifest(2);
+pub fn duplicate_names_are_refused(stand: &Stand) {
+    let (name, other) = (stand.name(2), stand.name(1));
+    let manifest = stand.manifest(1);
     let text = fs::read_to_string(&manifest).unwrap();
     let same = text.replace(&format!("- --name={other}"), &format!("- --name={name}"));
     assert_ne!(text, same);
@@ -106,7 +93,7 @@ fn two_members_with_one_name_are_both_named() {
             .count()
     };
     wait_until("one name for two", || listed() == 2);
-    stand.lab.wait_healthy(PATIENCE).unwrap();
+    stand.lab.wait_control_plane().unwrap();
     let before = stand.picture(0, 1);
     let addresses = [1, 2].map(|node| stand.lab.node(node).address.to_string());
 
@@ -125,4 +112,6 @@ fn two_members_with_one_name_are_both_named() {
     assert!(output.stderr.contains("(duplicate-names)"), "{output:?}");
     assert_eq!(before, stand.picture(0, 1));
     stand.assert_no_helpers();
+    put(&text, &manifest);
+    wait_until("the original name", || listed() == 1);
 }

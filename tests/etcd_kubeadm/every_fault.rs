@@ -61,7 +61,7 @@ pub fn all() {
 }
 
 fn named(fault: &str) -> Stand {
-    let stand = Stand::new();
+    let stand = Stand::for_helper_pods(1);
     stand.lab.break_(Fault::named(fault).unwrap(), 1).unwrap();
     stand.wait_served();
     let (code, report) = stand.health(&[]);

@@ -3,16 +3,16 @@
 //! got, and after it was done and before its answer, and so before the journal hears of it.
 //!
 //! Then `resume` ends healthy with all data, or `rollback`, where that is still possible, ends as before.
-//! CI takes some of them; `cargo xtask soak kubeadm-crashes` every one.
+//! CI takes some of them; `cargo xtask soak kubeadm-requests` every one.
 
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 
 use lab::{Killer, Leash, Scenarios};
 
 use crate::api_proxy::{ApiProxy, When, Which};
-use crate::stand::{ALL, REPLACE, Stand};
+use crate::stand::{REPLACE, Stand};
 
 const TARGET: usize = 1;
 
@@ -35,29 +35,16 @@ fn killed_around(which: Which, when: When, prefers_rollback: bool) -> (Stand, Ca
     let manifest = fs::read_to_string(stand.manifest(TARGET)).unwrap();
     let members = stand.members();
 
-    let killer = Killer::default();
-    let hand = killer.clone();
-    let proxy = ApiProxy::start(&stand, which, when, move || hand.kill());
+    let (status, requests) = kill_at(&stand, which, when);
     let name = stand.name(TARGET);
     let words = ["node", &name, "--yes"];
-    let mut command = stand.command(Path::new(REPLACE), &proxy.kubeconfig, &words);
-    let said = stand.home.path().join("said");
-    let child = command
-        .stdout(Stdio::null())
-        .stderr(fs::File::create(&said).unwrap())
-        .spawn();
-    let mut child = Leash::from(child.unwrap());
-    killer.aim(&child);
-    let status = child.wait().unwrap();
-    let requests = proxy.requests();
-    drop(proxy);
     let point = format!("{point}: {:?}", requests.last());
     eprintln!("{point}");
     if status.code() == Some(0) {
         eprintln!("all requests: {requests:#?}");
         return (stand, Came::NotSoFar);
     }
-    let said = fs::read_to_string(said).unwrap();
+    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
     assert_eq!(status.code(), None, "it was killed: {point}: {said}");
 
     let journal = stand.journal();
@@ -95,8 +82,7 @@ fn killed_around(which: Which, when: When, prefers_rollback: bool) -> (Stand, Ca
 /// Every request, one after the other, and every second one rolled back where that is still possible.
 fn every_request(when: When) {
     let mut scenarios = Scenarios::default();
-    let first = std::env::var(ALL).ok().and_then(|all| all.parse().ok());
-    for number in first.unwrap_or(0).. {
+    for number in 0.. {
         let name = format!("{when:?} request {number}");
         let ran = scenarios.run(&name, || {
             killed_around(Which::Number(number), when, number % 2 == 1)
@@ -113,21 +99,28 @@ fn every_request(when: When) {
     scenarios.end();
 }
 
-/// One of them, unless all are asked for.
-fn one_or_all(words: &'static str, when: When, prefers_rollback: bool) {
-    if std::env::var(ALL).is_ok() {
-        return every_request(when);
-    }
-    let (_, came) = killed_around(Which::With(words), when, prefers_rollback);
-    assert_ne!(came, Came::NotSoFar, "there is no {words}");
+pub fn all() {
+    every_request(When::Before);
+    every_request(When::After);
 }
 
-#[test]
-fn killed_after_the_manifest_was_moved_out_and_before_the_answer() {
-    one_or_all("rename", When::After, true);
-}
-
-#[test]
-fn killed_before_the_new_manifest_is_written() {
-    one_or_all("--like", When::Before, false);
+/// Starts a replacement and kills it at a request. Returns its exit status and its requests.
+pub fn kill_at(stand: &Stand, which: Which, when: When) -> (ExitStatus, Vec<String>) {
+    let killer = Killer::default();
+    let hand = killer.clone();
+    let proxy = ApiProxy::start(stand, which, when, move || hand.kill());
+    let name = stand.name(TARGET);
+    let words = ["node", &name, "--yes"];
+    let mut command = stand.command(Path::new(REPLACE), &proxy.kubeconfig, &words);
+    let said = stand.home.path().join("said");
+    let child = command
+        .stdout(Stdio::null())
+        .stderr(fs::File::create(&said).unwrap())
+        .spawn();
+    let mut child = Leash::from(child.unwrap());
+    killer.aim(&child);
+    let status = child.wait().unwrap();
+    let requests = proxy.requests();
+    drop(proxy);
+    (status, requests)
 }

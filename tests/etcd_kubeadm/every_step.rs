@@ -8,8 +8,7 @@ use std::process::{Child, Command, Stdio};
 use lab::Node;
 
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{ALL, Output, REPLACE, Stand, run};
-use crate::{every_fault, long_waits};
+use crate::stand::{Output, REPLACE, Stand, run};
 
 /// Steps by their names in the journal; the broken member never leads.
 pub const STEPS: &[&str] = &[
@@ -39,27 +38,13 @@ const WAYS: &[(&str, [From; 2])] = &[
     ("-INT", [From::Kubeconfig; 2]),
     ("-INT", [From::TheNode; 2]),
     ("-KILL", [From::TheNode; 2]),
+    ("-KILL", [From::TheNode, From::Kubeconfig]),
 ];
 
-#[test]
-fn stopped_in_every_step_it_is_resumed() {
-    match std::env::var(ALL).as_deref() {
-        Ok("waits") => long_waits::all(),
-        Ok("faults") => every_fault::all(),
-        Ok(_) => in_every_step(),
-        // Killed on the node while a process of its own holds the database: through the API that is ended, too.
-        Err(_) => drop(stopped(
-            [From::TheNode, From::Kubeconfig],
-            "remove",
-            "-KILL",
-        )),
-    }
-}
-
-fn in_every_step() {
+pub fn all() {
     let all = STEPS.iter().flat_map(|step| {
         WAYS.iter().map(move |(signal, ways)| -> Scenario<'_> {
-            let name = format!("{:?}: {signal} in {step}", ways[0]);
+            let name = format!("{ways:?}: {signal} in {step}");
             (name, Box::new(|| stopped(*ways, step, signal)))
         })
     });

@@ -30,7 +30,7 @@ fn in_pod(stand: &Stand, name: &str, node: usize, program: &Path, words: &[&str]
             "nodeName": stand.name(node), "hostNetwork": true, "restartPolicy": "Never",
             "tolerations": [{ "operator": "Exists" }],
             "containers": [{
-                "name": "plugin", "image": "k8s.gcr.io/etcd:3.4.13-0", "imagePullPolicy": "Never",
+                "name": "plugin", "image": stand.lab.image(), "imagePullPolicy": "Never",
                 "command": command,
                 "env": [
                     { "name": "HOME", "value": "/tmp/home" },
@@ -62,8 +62,7 @@ fn in_pod(stand: &Stand, name: &str, node: usize, program: &Path, words: &[&str]
     }
 }
 
-#[test]
-fn both_plugins_work_with_the_service_account_of_their_pod() {
+pub fn both_plugins_use_the_service_account() -> Stand {
     let stand = Stand::broken(2);
     stand.kubectl(&[
         "create",
@@ -80,4 +79,5 @@ fn both_plugins_work_with_the_service_account_of_their_pod() {
     assert_eq!(code, 0, "{said}");
     stand.assert_whole();
     stand.assert_well();
+    stand
 }

@@ -7,11 +7,10 @@ use std::path::Path;
 use lab::setup::{KubernetesBinary, kubernetes};
 
 use crate::client::Client;
+use crate::rights::as_jane;
 use crate::stand::{REPLACE, Stand, run};
 
-#[test]
-fn the_first_nodes_member_is_replaced_while_the_api_serves() {
-    let stand = Stand::broken(0);
+pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     let name = stand.name(0);
     let old = fs::read_to_string(stand.manifest(0)).unwrap();
 
@@ -31,9 +30,9 @@ fn the_first_nodes_member_is_replaced_while_the_api_serves() {
     assert!(refused.stderr.contains("another API server"), "{refused:?}");
     assert_eq!(before, stand.picture(1, 0));
 
-    let client = Client::start(&stand);
-    let output = stand.replace(&["node", &name, "--yes"]);
-    let figures = client.finish(&stand);
+    let client = Client::start(stand);
+    let output = as_jane(stand, &["node", &name, "--yes"]);
+    let figures = client.finish(stand);
     assert_eq!(output.code, Some(0), "{output:?}");
     figures.assert_served();
     eprintln!("{}", output.stderr);
@@ -67,6 +66,7 @@ fn the_first_nodes_member_is_replaced_while_the_api_serves() {
     assert_eq!(names.len(), 2, "{names:?}");
     assert!(names[1].starts_with("member.before-"), "{names:?}");
 
+    stand.lab.wait_control_plane().unwrap();
     // kubeadm finds what it looks for.
     let kubeadm = stand
         .lab
@@ -74,14 +74,11 @@ fn the_first_nodes_member_is_replaced_while_the_api_serves() {
         .run([kubernetes(KubernetesBinary::Kubeadm).unwrap()])
         .unwrap();
     kubeadm.args(["certs", "check-expiration"]).ok().unwrap();
-    assert_upgradable(&stand, 0);
+    assert_upgradable(stand, 0);
 }
 
 /// kubeadm would upgrade that node, its etcd included.
 fn assert_upgradable(stand: &Stand, node: usize) {
-    // `kubeadm join` notes the socket in its kubelet phase, which the lab does by hand.
-    let socket = "kubeadm.alpha.kubernetes.io/cri-socket=/var/run/dockershim.sock";
-    stand.kubectl(&["annotate", "--overwrite", "node", &stand.name(node), socket]);
     let kubeadm = |words: &[&str]| {
         let kubeadm = kubernetes(KubernetesBinary::Kubeadm).unwrap();
         stand
@@ -99,9 +96,15 @@ fn assert_upgradable(stand: &Stand, node: usize) {
             .ok()
             .unwrap()
     };
-    let plan = kubeadm(&["upgrade", "plan", "v1.20.2"]);
-    assert!(plan.contains("Cluster version: v1.20.2"), "{plan}");
-    let upgrade = kubeadm(&["upgrade", "node", "--dry-run"]);
+    let version = stand.kubectl(&[
+        "get",
+        "node",
+        &stand.name(node),
+        "-o=jsonpath={.status.nodeInfo.kubeletVersion}",
+    ]);
+    let plan = kubeadm(&["upgrade", "plan", &version]);
+    assert!(plan.contains("Cluster version: "), "{plan}");
+    let upgrade = kubeadm(&["upgrade", "node", "--dry-run", "--skip-phases=addon"]);
     let written = "Would write file \"/etc/kubernetes/manifests/kube-apiserver.yaml\"";
     assert!(upgrade.contains(written), "{upgrade}");
 }

@@ -8,32 +8,58 @@ use std::time::Instant;
 
 use lab::{Leash, PATIENCE};
 
-use crate::stand::{REPLACE, Stand};
+use crate::api_proxy::{When, Which};
+use crate::every_request::kill_at;
+use crate::stand::{OURS, REPLACE, Stand, wait_until};
 
-/// Neither a pod nor an entry is left to tell who it was: the kept manifest does. And its new pod is
-/// reached though there was none when the way to the members was found.
-#[test]
-fn killed_after_the_member_was_removed() {
-    let stand = Stand::broken(1);
-    let via = ["--via", "api-portforward"];
-    let mark = "\"step\":\"set-aside\"";
-    stand.lab.put("before", mark).unwrap();
-    let mut child = stand.run_until(&["node", &stand.name(1), "--yes", via[0], via[1]], mark);
-    child.kill().unwrap();
-    child.wait().unwrap();
-    let output = stand.replace(&["resume", via[0], via[1]]);
+/// The manifest has moved, but the journal does not know that.
+pub fn killed_after_moving_the_manifest(stand: &Stand) {
+    stand.lab.put("before", "the replacement").unwrap();
+    let (status, requests) = kill_at(stand, Which::With("rename"), When::After);
+    assert_eq!(status.code(), None, "{requests:?}");
+    assert!(!stand.manifest(1).exists());
+}
+
+/// Suspends a running replacement, runs `plan` next to it, and then kills it.
+pub fn a_second_terminal_leaves_the_helper_pod_alone(stand: &Stand) {
+    let child = stand.run_until(&["resume"], r#""step":"add""#);
+    signal(&child, "-STOP");
+    let pods = |field: &str| {
+        stand.kubectl(&[
+            "get",
+            "pods",
+            "-l",
+            OURS,
+            &format!("-o=jsonpath={{.items[*].{field}}}"),
+        ])
+    };
+    let before = pods("metadata.uid");
+    let output = stand.replace(&["plan", &stand.name(1)]);
+    assert!(matches!(output.code, Some(3 | 4)), "{output:?}");
+    assert_eq!(pods("metadata.uid"), before, "{output:?}");
+
+    let mounts = pods("spec.volumes[*].hostPath.path");
+    assert!(mounts.contains("/var/lib/etcd"), "{mounts}");
+    for secret in ["/etc/kubernetes/admin.conf", "/etc/kubernetes/pki/ca.key"] {
+        assert!(
+            !mounts.split(' ').any(|mount| secret.starts_with(mount)),
+            "{mounts}"
+        );
+    }
+}
+
+/// The new pod must be reached although it did not exist when the command started.
+pub fn resume_finishes_through_port_forwarding(stand: &Stand) {
+    let output = stand.replace(&["resume", "--via", "api-portforward"]);
     assert_eq!(output.code, Some(0), "{output:?}");
     let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
     let read = read.args(["get", "before", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), mark);
-    // The killed run's own helper ends by itself; what the resumed one made is gone.
+    assert_eq!(read.ok().unwrap().trim(), "the replacement");
     stand.assert_whole();
 }
 
 /// Looking takes a helper pod, too: it goes with the program.
-#[test]
-fn ctrl_c_while_the_plan_is_made_leaves_nothing() {
-    let stand = Stand::broken(1);
+pub fn ctrl_c_during_planning_leaves_nothing(stand: &Stand) {
     let before = stand.picture(0, 1);
     let kubeconfig = stand.lab.kubeconfig();
     let words = ["node", &stand.name(1), "--yes"];
@@ -46,27 +72,25 @@ fn ctrl_c_while_the_plan_is_made_leaves_nothing() {
         let ended = child.try_wait().unwrap();
         assert!(ended.is_none() && Instant::now() < deadline, "{ended:?}");
     }
-    interrupt(&child);
+    signal(&child, "-INT");
     assert_eq!(child.wait().unwrap().code(), Some(5));
     assert_eq!(stand.journal(), "", "nothing was begun");
     stand.assert_no_helpers();
     assert_eq!(before, stand.picture(0, 1));
 }
 
-fn interrupt(child: &Child) {
+fn signal(child: &Child, signal: &str) {
     let id = child.id().to_string();
-    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
+    let sent = Command::new("kill").args([signal, &id]).status().unwrap();
     assert!(sent.success());
 }
 
-#[test]
-fn ctrl_c_stops_cleanly_and_rollback_is_as_before() {
-    let stand = Stand::broken(1);
+pub fn ctrl_c_and_rollback_restore_the_manifest(stand: &Stand) {
     let manifest = fs::read_to_string(stand.manifest(1)).unwrap();
     let members = stand.lab.member_list(0).unwrap();
     let name = stand.name(1);
     let mut child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"stop\"");
-    interrupt(&child);
+    signal(&child, "-INT");
     assert_eq!(child.wait().unwrap().code(), Some(5), "{}", stand.journal());
 
     let output = stand.replace(&["rollback", "--yes"]);
@@ -75,4 +99,9 @@ fn ctrl_c_stops_cleanly_and_rollback_is_as_before() {
     let after = stand.lab.member_list(0).unwrap();
     assert_eq!(format!("{members:?}"), format!("{after:?}"));
     assert_eq!(stand.helpers(), "", "helper pods are gone");
+    wait_until("the crash loop to resume", || {
+        stand
+            .kubectl(&["get", "pod", &format!("etcd-{name}"), "--ignore-not-found"])
+            .contains("CrashLoopBackOff")
+    });
 }

@@ -31,10 +31,7 @@ fn a_kubelet_stops(from: From, step: &str) -> Stand {
     }
 
     node.start_service("kubelet").unwrap();
-    wait_until("the node is not ready", || {
-        let path = "-o=jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-        stand.kubectl(&["get", "node", &name, path]) == "True"
-    });
+    wait_until("the node is not ready", || stand.is_ready(1));
     let again: &[&str] = if code == Some(3) { &words } else { &["resume"] };
     let output = run(&mut command(&stand, from, again));
     assert_eq!(output.code, Some(0), "{output:?}");
@@ -46,6 +43,10 @@ fn a_kubelet_stops(from: From, step: &str) -> Stand {
 pub fn all() {
     let pull = where_every_node_must_pull_nothing_is_begun;
     let mut all: Vec<Scenario<'_>> = vec![("every node must pull".to_owned(), Box::new(pull))];
+    all.push((
+        "in a pod".to_owned(),
+        Box::new(crate::in_cluster::both_plugins_use_the_service_account),
+    ));
     for from in [From::Kubeconfig, From::TheNode] {
         // Before its member stops, and before the new one starts.
         for step in ["snapshot", "remove"] {

@@ -3,9 +3,7 @@
 
 use crate::stand::{Stand, wait_until};
 
-#[test]
-fn a_stopped_kubelet_is_named_before_anything_is_changed() {
-    let stand = Stand::broken(1);
+pub fn a_stopped_kubelet_is_reported(stand: &Stand) {
     let name = stand.name(1);
     let before = stand.picture(0, 1);
     stand.lab.node(1).stop_service("kubelet").unwrap();
@@ -28,10 +26,7 @@ fn a_stopped_kubelet_is_named_before_anything_is_changed() {
     assert_eq!(before, stand.picture(0, 1));
 
     // Now it knows.
-    let path = "-o=jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-    wait_until("the node stays ready", || {
-        stand.kubectl(&["get", "node", &name, path]) != "True"
-    });
+    wait_until("the node to be NotReady", || !stand.is_ready(1));
     let output = stand.replace(&["node", &name, "--yes"]);
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(node-not-ready)"), "{output:?}");
@@ -43,15 +38,9 @@ fn a_stopped_kubelet_is_named_before_anything_is_changed() {
     assert_eq!(before, stand.picture(0, 1));
 }
 
-#[test]
-fn without_any_api_server_the_paths_that_are_left_are_named() {
-    let stand = Stand::new();
-    // A run while all is well remembers the topology.
-    stand.health(&[]);
-    let fault = lab::fault::Fault::named("multiref").unwrap();
-    stand.lab.break_(fault, 1).unwrap();
-    // The second takes the quorum with it, so there is no leader to wait for.
-    fault.apply(&stand.lab, stand.lab.node(2)).unwrap();
+pub fn quorum_loss_is_reported(stand: &Stand) {
+    // Earlier commands have cached the topology. This is the second member to fail.
+    stand.lab.node(2).stop_etcd().unwrap();
     // Once it does not answer in time may be the machine's slowness.
     let mut failed = 0;
     wait_until("the API still serves", || {
@@ -63,11 +52,7 @@ fn without_any_api_server_the_paths_that_are_left_are_named() {
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     assert_eq!(output.code, Some(3), "{output:?}");
-    for words in [
-        "--via local",
-        "--docker-host",
-        "remove, replace and wipe nothing",
-    ] {
+    for words in ["--via local", "--ssh", "remove, replace and wipe nothing"] {
         assert!(output.stderr.contains(words), "{words}: {output:?}");
     }
     assert!(!output.stderr.contains("member remove"), "{output:?}");

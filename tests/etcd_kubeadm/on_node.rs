@@ -5,9 +5,7 @@ use std::path::Path;
 
 use crate::stand::{REPLACE, Stand, health};
 
-#[test]
-fn the_member_of_this_machine_is_seen_and_replaced_by_plain_file_moves() {
-    let stand = Stand::broken(2);
+pub fn replaces_only_the_local_member(stand: &Stand) {
     let node = stand.lab.node(2);
     let run = |program: &Path, words: &[&str]| {
         let home = stand.home.path().display().to_string();
@@ -35,6 +33,8 @@ fn the_member_of_this_machine_is_seen_and_replaced_by_plain_file_moves() {
     let done = run(replace, &["node", &stand.name(2), "--yes"]);
     assert!(done.success, "{done:?}");
     assert!(done.stdout.contains("replaced member"), "{done:?}");
+    eprintln!("{}{}", done.stderr, done.stdout);
+    stand.assert_nodes_ready();
     stand.assert_whole();
     stand.assert_well();
 }

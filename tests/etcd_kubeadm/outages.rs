@@ -2,7 +2,7 @@
 //! What fails beside the target while its static pod is replaced: a survivor's etcd, and every API server with
 //! it; the network of the target's node.
 //!
-//! CI takes one step of the first; `cargo xtask soak kubeadm-outages` every step of both.
+//! `cargo xtask soak kubeadm-outages` runs both at every step.
 
 use std::fs;
 use std::process::Command;
@@ -13,19 +13,14 @@ use lab::{PATIENCE, until};
 
 use crate::every_step::STEPS;
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{ALL, Stand, health, run};
+use crate::stand::{Stand, health, run};
 
 const TARGET: usize = 1;
 const SURVIVOR: usize = 2;
 
 /// Three members have no quorum without the target and one more, and no API server serves then: the tool ends by
 /// itself and names whom to bring back, and once that is back it goes on.
-#[test]
-fn a_survivor_dies() {
-    if std::env::var(ALL).is_err() {
-        survivor_dies("set-aside");
-        return;
-    }
+pub fn all() {
     let all = STEPS.iter().flat_map(|step| -> [Scenario<'_>; 2] {
         [
             (
@@ -61,14 +56,14 @@ fn survivor_dies(step: &str) -> Stand {
 }
 
 /// An API server that lives without its etcd answers nothing for a long time: it says why when it is asked that.
-fn health_blames_etcd(stand: &Stand) {
+pub fn health_blames_etcd(stand: &Stand) {
     let alive = stand.lab.kubeconfig_of(0).unwrap();
     let new = tempfile::tempdir().unwrap();
     let mut command = stand.command(health(), &alive, &[]);
     // Nothing is remembered of an earlier run.
     let output = run(command.env("HOME", new.path()));
     assert_eq!(output.code, Some(1), "{output:?}");
-    let why = "lives, but etcd does not answer it";
+    let why = "is running, but cannot reach etcd";
     assert!(output.stderr.contains(why), "{output:?}");
     assert!(output.stderr.contains("--via local"), "{output:?}");
 }

@@ -9,9 +9,7 @@ use crate::stand::{REPLACE, Stand, run};
 /// One look finds all that stands against it, and names each: the known trap of the folder of which
 /// the kubelet runs every file, a certificate of another node's, somebody else's unfinished run, a kubelet
 /// that speaks to the API server beside the target's etcd.
-#[test]
-fn all_that_stands_against_it_is_named_and_nothing_is_changed() {
-    let stand = Stand::broken(1);
+pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     let node = stand.lab.node(1);
     let manifest = stand.manifest(1);
     let certificate = "/etc/kubernetes/pki/etcd/server.crt";
@@ -74,7 +72,7 @@ fn all_that_stands_against_it_is_named_and_nothing_is_changed() {
     assert!(output.stderr.contains("--via local"), "{output:?}");
 
     // Nothing is pulled but what was named, and what was named may not be there.
-    let image = ["--helper-image", "registry.invalid/none:1"];
+    let image = ["--helper-image", "localhost/none:1"];
     let output = stand.replace(&["node", &stand.name(1), "--yes", image[0], image[1]]);
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(no-helper-image)"), "{output:?}");
@@ -83,37 +81,32 @@ fn all_that_stands_against_it_is_named_and_nothing_is_changed() {
 }
 
 /// Through its own API server, too, which would go down with it.
-#[test]
-fn a_healthy_member_is_left_alone() {
-    let mut stand = Stand::new();
+pub fn a_healthy_member_is_left_alone(stand: &Stand) {
     let etcdctl = |words: &[&str]| {
         let etcdctl = stand.lab.etcdctl_on([stand.lab.node(0)]);
         etcdctl.args(words).ok().unwrap()
     };
     // Somebody has begun to add another one.
-    let url = "--peer-urls=https://10.78.0.99:2380";
+    let url = "--peer-urls=https://127.0.0.1:1";
     let added = etcdctl(&["member", "add", "ghost", "--learner", url]);
     let ghost = added.split_whitespace().nth(1).unwrap().to_owned();
-    let before = stand.picture(0, 1);
-    let own = stand.lab.kubeconfig_of(1).unwrap();
-    let words = ["node", &stand.name(1), "--yes"];
+    let before = stand.picture(1, 0);
+    let own = stand.lab.kubeconfig_of(0).unwrap();
+    let words = ["node", &stand.name(0), "--yes"];
     let output = run(&mut stand.command(Path::new(REPLACE), &own, &words));
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(target-healthy)"), "{output:?}");
     assert!(output.stderr.contains("(own-api-server)"), "{output:?}");
-    let another = format!("https://{}:6443", stand.lab.node(0).address);
+    let another = format!("https://{}:6443", stand.lab.node(1).address);
     assert!(output.stderr.contains(&another), "{output:?}");
     assert!(output.stderr.contains("(unstarted-member)"), "{output:?}");
-    assert_eq!(before, stand.picture(0, 1));
+    assert_eq!(before, stand.picture(1, 0));
     etcdctl(&["member", "remove", &ghost]);
     stand.assert_no_helpers();
-    stand.lab.only_looked();
 }
 
 /// What lies in the kubelet's folder is seen with nothing but a kubeconfig, too.
-#[test]
-fn health_reads_the_manifests_of_the_helpers_node() {
-    let mut stand = Stand::new();
+pub fn health_reads_manifests(stand: &Stand) {
     let files = [0, 1, 2].map(|node| stand.manifest(node).with_file_name("etcd-old.yaml"));
     for file in &files {
         fs::write(file, "apiVersion: [\n").unwrap();
@@ -127,5 +120,4 @@ fn health_reads_the_manifests_of_the_helpers_node() {
     let found = found.unwrap_or_else(|| panic!("{report}")).to_string();
     assert!(found.contains("etcd-old.yaml"), "{found}");
     stand.assert_no_helpers();
-    stand.lab.only_looked();
 }

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use lab::fault::Fault;
-use lab::{Lab, LabSpec, Leash, OF_THE_MACHINE, PATIENCE, Run, SharedLab, until};
+use lab::{KubeletEndpoint, Lab, LabSpec, Leash, OF_THE_MACHINE, PATIENCE, Run, SharedLab, until};
 use serde_json::Value;
 
 /// The lab in its healthy state, and a home of this test's own.
@@ -19,14 +19,15 @@ pub struct Stand {
     pub home: tempfile::TempDir,
     /// What etcd-replace said last.
     said: RefCell<String>,
+    /// Whether commands are given an etcd client certificate.
+    has_certificate: bool,
 }
 
 /// The label of all that the plugins make.
-const OURS: &str = "app.kubernetes.io/managed-by=kubectl-etcd";
+pub const OURS: &str = "app.kubernetes.io/managed-by=kubectl-etcd";
 
-/// Asks for the long runs: `all` for every point at which a replacement can die, or those from the request of this
-/// number on; `waits` for what takes minutes to show. Without it each test takes one point or two.
-pub const ALL: &str = "ETCD_KUBEADM_CRASHES";
+/// Names the matrix that `cargo xtask soak` runs instead of the chained interruptions.
+pub const SOAK: &str = "ETCD_KUBEADM_SOAK";
 
 /// What a plugin did.
 #[derive(Debug)]
@@ -52,22 +53,60 @@ pub fn health() -> &'static Path {
     })
 }
 
-/// How many labs the tests may have at once: a second one takes a minute to come up, which a long run gains.
-fn labs() -> usize {
-    if std::env::var(ALL).is_ok() { 2 } else { 1 }
-}
-
 impl Stand {
     pub fn new() -> Self {
         Self {
-            lab: Lab::one_of(LabSpec::kubeadm("rk"), labs()).unwrap(),
+            lab: Lab::shared(LabSpec::kubeadm("rk")).unwrap(),
             home: tempfile::tempdir().unwrap(),
             said: RefCell::default(),
+            has_certificate: false,
+        }
+    }
+
+    /// A lab in which helper pods can run on `node` while its member is down. Commands get a client
+    /// certificate, so they need no second helper pod to read one.
+    pub fn for_helper_pods(node: usize) -> Self {
+        let stand = Self {
+            has_certificate: true,
+            ..Self::new()
+        };
+        stand
+            .lab
+            .set_kubelet_endpoint(node, KubeletEndpoint::Balancer)
+            .unwrap();
+        stand
+    }
+
+    pub fn certificate_flags(&self) -> [String; 3] {
+        [
+            ("cacert", self.lab.ca()),
+            ("cert", self.lab.client_cert()),
+            ("key", self.lab.client_key()),
+        ]
+        .map(|(flag, path)| format!("--{flag}={}", path.display()))
+    }
+
+    pub fn is_ready(&self, node: usize) -> bool {
+        let path = r#"-o=jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
+        self.kubectl(&["get", "node", &self.name(node), path]) == "True"
+    }
+
+    /// Checks without waiting, because a finished replacement promises this.
+    pub fn assert_nodes_ready(&self) {
+        for node in 0..3 {
+            assert!(self.is_ready(node), "node {node}");
+            let kubectl = self
+                .lab
+                .kubectl()
+                .unwrap()
+                .arg("--kubeconfig")
+                .arg(self.lab.kubeconfig_of(node).unwrap());
+            kubectl.args(["get", "namespace", "default"]).ok().unwrap();
         }
     }
 
     pub fn broken(node: usize) -> Self {
-        let stand = Self::new();
+        let stand = Self::for_helper_pods(node);
         stand.break_(node);
         stand
     }
@@ -85,7 +124,7 @@ impl Stand {
         while served < 5 {
             assert!(Instant::now() < deadline, "the API does not come back");
             let kubectl = self.lab.kubectl().unwrap();
-            let asked = kubectl.args(["--request-timeout=3s", "get", "pods", "-A"]);
+            let asked = kubectl.args(["--request-timeout=3s", "get", "namespace", "default"]);
             served = if asked.try_it() { served + 1 } else { 0 };
         }
     }
@@ -94,7 +133,8 @@ impl Stand {
     pub fn whole_again(mut self) {
         // A kubelet waits longer each time before it starts the same pod again that has crashed; a new one has
         // forgotten that.
-        self.lab.node(1).kill_service("kubelet", "TERM").unwrap();
+        self.lab.restart_kubelet(1).unwrap();
+        self.lab.wait_control_plane().unwrap();
         self.lab.only_looked();
     }
 
@@ -117,6 +157,9 @@ impl Stand {
             .env("HOME", self.home.path())
             .env("NO_COLOR", "1")
             .stdin(Stdio::null());
+        if self.has_certificate {
+            command.args(self.certificate_flags());
+        }
         command
     }
 
@@ -164,13 +207,14 @@ impl Stand {
     /// Starts a command and returns when the journal shows `mark`; what it says is in `said`.
     pub fn start_until(&self, command: &mut Command, mark: &str) -> Leash {
         let said = self.home.path().join("said");
+        let earlier = self.journal().matches(mark).count();
         let child = command
             .stdout(Stdio::null())
             .stderr(fs::File::create(&said).unwrap())
             .spawn();
         let mut child = Leash::from(child.unwrap());
         let deadline = Instant::now() + 2 * PATIENCE;
-        while !self.journal().contains(mark) {
+        while self.journal().matches(mark).count() == earlier {
             let ended = child.try_wait().unwrap();
             assert!(
                 ended.is_none(),
@@ -218,7 +262,13 @@ impl Stand {
 
     /// What kubectl says of things in kube-system.
     pub fn kubectl(&self, words: &[&str]) -> String {
-        served(|| self.lab.kubectl().unwrap().args(words))
+        served(|| {
+            self.lab
+                .kubectl()
+                .unwrap()
+                .args(["-n", "kube-system"])
+                .args(words)
+        })
     }
 
     /// Every member answers and holds the same data, and nothing of ours is left.
@@ -250,6 +300,8 @@ impl Stand {
                 .arg(&folder)
                 // etcd makes both by itself at any time.
                 .args(["-not", "-name", "*.tmp", "-not", "-name", ".touch"])
+                // The kubelet creates this directory, empty, for the helper pod.
+                .args(["-not", "-name", "kubectl-etcd"])
                 .args(["-printf", "%i %u %g %m %p\n"])
                 .output()
                 .unwrap();
@@ -267,7 +319,12 @@ impl Stand {
 /// Waits for something that kubelets or controllers do in their own time.
 pub fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     until(what, PATIENCE, || {
-        if is_so() { Ok(()) } else { Err(String::new()) }
+        if is_so() {
+            return Ok(());
+        }
+        // Most conditions run kubectl, which is expensive.
+        thread::sleep(Duration::from_secs(1));
+        Err(String::new())
     })
     .unwrap();
 }
@@ -277,7 +334,7 @@ pub fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
 pub fn served(ask: impl Fn() -> Run) -> String {
     until("an API server that does it", PATIENCE, || {
         let done = ask()
-            .args(["-n", "kube-system", "--request-timeout=30s"])
+            .arg("--request-timeout=30s")
             .done()
             .map_err(|error| error.to_string())?;
         if done.success || done.stderr.contains("AlreadyExists") {

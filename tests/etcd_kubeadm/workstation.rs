@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+//! From a workstation that reaches the API server and sshd, but not etcd.
+
+use std::env;
+use std::process::{Command, Stdio};
+
+use lab::Image;
+
+use crate::client::Client;
+use crate::stand::{Output, Stand, health, run, wait_until};
+
+pub fn certificates_are_used_through_port_forwarding(stand: &Stand) {
+    let flags = stand.certificate_flags();
+    let (_, report) = behind_firewall(stand, || {
+        stand.health(&flags.each_ref().map(String::as_str))
+    });
+    assert_eq!(
+        report["observation"]["access"]["via"], "api-portforward",
+        "{report}"
+    );
+    assert_eq!(report["quorum"]["healthy_voters"], 3, "{report}");
+}
+
+pub fn certificates_are_read_from_an_image_with_a_shell(stand: &Stand) {
+    let via = || stand.health(&[]).1["observation"]["access"]["via"].clone();
+    assert_eq!(via(), "api-exec");
+    stand.lab.use_etcd_image(0, Image::Shell).unwrap();
+    stand.lab.wait_control_plane().unwrap();
+    assert_eq!(via(), "api");
+}
+
+pub fn a_kubeconfig_alone_is_refused(stand: &Stand) {
+    wait_until("the node to fail with its member", || !stand.is_ready(1));
+    let before = stand.picture(0, 1);
+    let output = stand.replace(&["node", &stand.name(1), "--yes"]);
+    assert_eq!(output.code, Some(3), "{output:?}");
+    assert!(output.stderr.contains("(node-not-ready)"), "{output:?}");
+    assert!(output.stderr.contains("--ssh"), "{output:?}");
+    assert_eq!(before, stand.picture(0, 1));
+}
+
+pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
+    let client = Client::start(stand);
+    let output = behind_firewall(stand, || {
+        let advised = |command: &str| {
+            let report = shell(stand, command);
+            assert_eq!(report.code, Some(4), "{report:?}");
+            let mut commands = report
+                .stdout
+                .lines()
+                .filter_map(|line| Some(line.split_once("$ ")?.1));
+            let advice = commands.find(|line| {
+                line.starts_with("kubectl etcd-replace node n2") && line.contains("--ssh")
+            });
+            advice
+                .unwrap_or_else(|| panic!("{}", report.stdout))
+                .to_owned()
+        };
+        // With only a kubeconfig, the advice cannot name the login.
+        advised("kubectl etcd-health");
+        let command = advised("kubectl etcd-health --ssh ubuntu@{address}");
+        // There is no terminal to confirm on.
+        shell(stand, &format!("{command} --yes"))
+    });
+    eprintln!("{}{}", output.stderr, output.stdout);
+    assert_eq!(output.code, Some(0));
+    assert!(output.stdout.contains("n2 is Ready"));
+    stand.assert_nodes_ready();
+    client.finish(stand).assert_served();
+    stand.assert_whole();
+    stand.assert_well();
+}
+
+/// Runs a command line with kubectl, the plugins and the lab's ssh configuration on the PATH.
+fn shell(stand: &Stand, line: &str) -> Output {
+    let kubectl = lab::setup::kubectl().unwrap();
+    let ssh = stand.lab.ssh().wrapper_folder;
+    let path = [
+        health().parent().unwrap(),
+        kubectl.parent().unwrap(),
+        &ssh,
+        "/usr/bin".as_ref(),
+        "/bin".as_ref(),
+    ];
+    run(Command::new("/bin/sh")
+        .args(["-c", line])
+        .env_clear()
+        .env("PATH", env::join_paths(path).unwrap())
+        .env("HOME", stand.home.path())
+        .env("KUBECONFIG", stand.lab.kubeconfig())
+        .stdin(Stdio::null()))
+}
+
+/// Closes etcd's ports to this machine while `work` runs. After a panic, healing opens them again.
+fn behind_firewall<T>(stand: &Stand, work: impl FnOnce() -> T) -> T {
+    let source = stand.lab.network().host().to_string();
+    let rule = |action: &str| {
+        for node in stand.lab.nodes() {
+            let iptables = node.in_network(["iptables", "-w", action, "INPUT", "-s", &source]);
+            iptables
+                .args(["-p", "tcp", "--dport", "2379:2381", "-j", "DROP"])
+                .ok()
+                .unwrap();
+        }
+    };
+    rule("-I");
+    let result = work();
+    rule("-D");
+    result
+}
