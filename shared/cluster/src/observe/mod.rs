@@ -17,3 +17,4 @@ mod status_alarms;
 pub use ask::{Asked, Asker, Reached};
 pub use gather::{ObserveOptions, observe};
 pub use sample_cache::SampleCache;
+pub(crate) use status_alarms::alarms_of;

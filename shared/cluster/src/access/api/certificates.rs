@@ -18,6 +18,8 @@ const END: &str = "end-of-file\n";
 pub enum Unread {
     /// There is no shell in the image, so nothing can be read.
     NoShell,
+    /// The exec failed for another reason, for example because the container has exited.
+    NotRun(String),
     /// A shell, but no complete set of files.
     NoFiles,
     /// The API server or the kubelet refused.
@@ -53,8 +55,11 @@ pub async fn read(
         let output = exec(target, &at, &words, None, deadline)
             .await
             .map_err(Unread::Refused)?;
-        if output.code.is_none() || matches!(output.code, Some(126 | 127)) {
+        if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {
             return Err(Unread::NoShell);
+        }
+        if output.code.is_none() {
+            return Err(Unread::NotRun(output.message));
         }
         has_shell = true;
         if let Some(tls) = material(&output.stdout, &files, pod) {

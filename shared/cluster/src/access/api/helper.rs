@@ -121,6 +121,8 @@ pub async fn open(
         run,
         words: vec!["wait".to_owned()],
         folders,
+        own_directories: Vec::new(),
+        files: Vec::new(),
         sees_processes: false,
         deadline_seconds: Some(LIFE_SECONDS),
     };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, Via};
@@ -197,17 +198,17 @@ fn noted_if_bare(mut way: ApiWay, settings: &Settings, has_certificate: bool) ->
     if !has_certificate {
         way.tls.insecure |= way.tls.ca.is_none() && settings.login.is_none();
         way.notes.push(
-            "no client certificate for etcd was given or found: give --cacert, --cert and --key, run this on a \
-             control-plane node with `--via local`, or, where Docker runs etcd, name the nodes' engines with \
-             --docker-host ssh://root@{address}"
+            "no client certificate for etcd was given or found. Use --ssh USER@{address}, pass --cacert, --cert \
+             and --key, or run this command on a control-plane node with `--via local`"
                 .to_owned(),
         );
     }
     way
 }
 
-/// Certificates out of the first pod that gives them, all asked at once: the kubelet of a broken
-/// node may keep one waiting. Else why not, in words.
+/// Reads certificates from the first pod that provides them, or returns the reason why none does.
+/// The first pod normally settles the matter. The others follow after a delay, because the kubelet of
+/// a failed node may not answer.
 async fn out_of_a_pod<'a>(
     settings: &Settings,
     target: &KubeTarget,
@@ -217,7 +218,13 @@ async fn out_of_a_pod<'a>(
     let mut asked: FuturesUnordered<_> = pods
         .iter()
         .filter(|pod| pod.runs())
-        .map(|pod| async move { (certificates::read(target, pod, deadline).await, pod) })
+        .enumerate()
+        .map(|(index, pod)| async move {
+            if index > 0 {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+            }
+            (certificates::read(target, pod, deadline).await, pod)
+        })
         .collect();
     let mut said = None;
     while let Some((answer, pod)) = asked.next().await {
@@ -225,8 +232,23 @@ async fn out_of_a_pod<'a>(
         let why = match answer {
             Ok(tls) => return Ok((tls, pod)),
             Err(Unread::NoShell) => {
-                format!("the image of {place} has no shell: its certificates cannot be read")
+                let why = format!(
+                    "the image of {place} has no shell, so its certificates cannot be read"
+                );
+                let is_first = pods
+                    .iter()
+                    .find(|pod| pod.runs())
+                    .is_some_and(|first| first.name == pod.name);
+                if is_first
+                    && pods
+                        .iter()
+                        .all(|other| other.process.image == pod.process.image)
+                {
+                    return Err(why);
+                }
+                why
             }
+            Err(Unread::NotRun(why)) => format!("cannot run a command in {place}: {why}"),
             Err(Unread::NoFiles) => {
                 format!("{place} has no client certificate where it was looked for")
             }

@@ -34,6 +34,10 @@ pub struct HelperPodSpec {
     pub words: Vec<String>,
     /// Folders of the node, at their own paths.
     pub folders: Vec<String>,
+    /// Directories that the kubelet creates if they are missing.
+    pub own_directories: Vec<String>,
+    /// Single files of the node, mounted read-only.
+    pub files: Vec<String>,
     /// Whether it sees the node's processes, and can end them.
     pub sees_processes: bool,
     /// After how long the kubelet ends it, in seconds; none for one that holds something.
@@ -88,14 +92,17 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
         "configMap": { "name": spec.config_map, "defaultMode": 0o755 },
     })];
     let mut mounts = vec![json!({ "name": "program", "mountPath": FOLDER, "readOnly": true })];
-    for (index, folder) in spec.folders.iter().enumerate() {
-        let name = format!("folder-{index}");
-        volumes.push(json!({
-            "name": name,
-            // One that is not there is told, never made.
-            "hostPath": { "path": folder, "type": "Directory" },
-        }));
-        mounts.push(json!({ "name": name, "mountPath": folder }));
+    let paths = [
+        (&spec.folders, "Directory"),
+        (&spec.own_directories, "DirectoryOrCreate"),
+        (&spec.files, "File"),
+    ];
+    for (paths, kind) in paths {
+        for path in paths {
+            let name = format!("host-{}", volumes.len());
+            volumes.push(json!({ "name": name, "hostPath": { "path": path, "type": kind } }));
+            mounts.push(json!({ "name": name, "mountPath": path, "readOnly": kind == "File" }));
+        }
     }
     let mut command = vec![PROGRAM.to_owned()];
     command.extend(spec.words.iter().cloned());
@@ -159,6 +166,8 @@ mod tests {
             run: "20261122T101530Z-cp 1_-7".to_owned(),
             words: vec!["wait".to_owned()],
             folders: vec!["/etc/kubernetes".to_owned(), "/var/lib/etcd".to_owned()],
+            own_directories: Vec::new(),
+            files: Vec::new(),
             sees_processes: false,
             deadline_seconds: Some(3600),
         }

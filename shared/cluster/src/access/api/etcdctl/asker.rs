@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::sync::Arc;
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{
     Alarm, HashKv, ListedMember, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Status,
 };
+use futures_util::future::join;
+use tokio::sync::OnceCell;
 
 use super::words::asks_another;
 use super::{Etcdctl, failure, json};
 use crate::access::api::certificates;
+use crate::access::endpoints_of;
 use crate::etcd::Endpoint;
 use crate::kubernetes::pods::{ExecOutput, Execution, exec};
 use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
+use crate::observe::alarms_of;
 
 /// What the API server, the kubelet and the runtime take for an exec beside the program itself.
 const OVERHEAD: Duration = Duration::from_secs(8);
@@ -24,6 +29,22 @@ pub struct PodAsker {
     pods: Vec<EtcdPod>,
     dial_timeout: Duration,
     command_timeout: Duration,
+    batch: Arc<Batch>,
+}
+
+/// How long a command for several members may take. etcdctl waits for each of them in turn.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// The output of commands that queried all running members at once, because an exec costs far more
+/// than a request. A member that is missing from the output is queried on its own.
+#[derive(Default)]
+struct Batch {
+    /// `endpoint status` and `endpoint health`.
+    overview: OnceCell<(String, String)>,
+    /// The revision, and `endpoint hashkv` at that revision.
+    hashes: OnceCell<(i64, String)>,
+    /// The endpoints that have used the overview. A second look needs new answers.
+    served: Mutex<HashSet<String>>,
 }
 
 /// What etcdctl told of one endpoint.
@@ -53,21 +74,15 @@ impl PodAsker {
             pods: pods.iter().filter(|pod| pod.runs()).cloned().collect(),
             dial_timeout,
             command_timeout,
+            batch: Arc::default(),
         }
     }
 
     /// Everything of one endpoint. The commands run at once.
     pub async fn ask(&self, endpoint: &Endpoint) -> Told {
-        let name = endpoint.to_string();
-        let list: &[&str] = &["member", "list"];
-        let (status, linearizable_read, member_list, alarms) = tokio::join!(
-            self.tell(endpoint, &["endpoint", "status"], |text| {
-                json::parse_status(text, &name)
-            }),
-            self.tell(endpoint, &["get", "health"], json::parse_read),
-            self.tell(endpoint, list, json::parse_member_list),
-            self.tell(endpoint, &["alarm", "list"], json::parse_alarms),
-        );
+        let list = self.tell(endpoint, &["member", "list"], json::parse_member_list);
+        let ((status, linearizable_read, alarms), member_list) =
+            tokio::join!(self.state(endpoint), list);
         // One that answers the stricter read answers the other, too.
         let serializable_read = match &linearizable_read {
             Probe::Answered { value, took_ms } => Probe::Answered {
@@ -98,9 +113,114 @@ impl PodAsker {
         }
     }
 
+    /// The status, a linearizable read and the alarms of one endpoint.
+    async fn state(
+        &self,
+        endpoint: &Endpoint,
+    ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
+        let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(status) = self.healthy_status(&name).await
+            && let Some(alarms) = alarms_of(&status)
+        {
+            let (read, took) = (
+                ReadProbe {
+                    header: status.header,
+                },
+                began.elapsed(),
+            );
+            return (
+                Probe::answered(status, took),
+                Probe::answered(read, took),
+                Probe::answered(alarms, took),
+            );
+        }
+        tokio::join!(
+            self.tell(
+                endpoint,
+                &["endpoint", "status"],
+                |text| json::parse_status(text, &name)
+            ),
+            self.tell(endpoint, &["get", "health"], json::parse_read),
+            self.tell(endpoint, &["alarm", "list"], json::parse_alarms),
+        )
+    }
+
+    /// The status from the batch, if the member also passed `endpoint health`, a linearizable read.
+    async fn healthy_status(&self, name: &str) -> Option<Status> {
+        let endpoints = self.batch_endpoints();
+        let is_first = self.batch.served.lock().ok()?.insert(name.to_owned());
+        if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
+            return None;
+        }
+        let query = || {
+            join(
+                self.run_batch(&endpoints, &["endpoint", "status"]),
+                self.run_batch(&endpoints, &["endpoint", "health"]),
+            )
+        };
+        let (statuses, health) = self.batch.overview.get_or_init(query).await;
+        let usable = json::is_healthy(health, name) && json::lists(statuses, name);
+        json::parse_status(statuses, name).ok().filter(|_| usable)
+    }
+
+    /// The hash from the batch, which covers the members that were healthy in the overview.
+    async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
+        let (_, health) = self.batch.overview.get()?;
+        let mut endpoints = self.batch_endpoints();
+        endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
+        endpoints.iter().find(|endpoint| *endpoint == name)?;
+        let rev = format!("--rev={revision}");
+        let query = || async {
+            (
+                revision,
+                self.run_batch(&endpoints, &["endpoint", "hashkv", &rev])
+                    .await,
+            )
+        };
+        let (at, hashes) = self.batch.hashes.get_or_init(query).await;
+        let usable = *at == revision && json::lists(hashes, name);
+        json::parse_hash_kv(hashes, name, revision)
+            .ok()
+            .filter(|_| usable)
+    }
+
+    fn batch_endpoints(&self) -> Vec<String> {
+        let first = |pod: &EtcdPod| {
+            endpoints_of(&pod.process.config)
+                .first()
+                .map(Endpoint::to_string)
+        };
+        self.pods.iter().filter_map(first).collect()
+    }
+
+    /// The output of a command for several endpoints, which is empty if it could not be run.
+    async fn run_batch(&self, endpoints: &[String], command: &[&str]) -> String {
+        let mut pods = self.pods.iter();
+        let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
+            return String::new();
+        };
+        let etcdctl = Etcdctl {
+            files: certificates::paths(pod).into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout: BATCH_TIMEOUT,
+            command_timeout: BATCH_TIMEOUT,
+        };
+        let words = etcdctl.words(&endpoints.join(","), command);
+        // This pod's node may be the one that has failed.
+        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &words)).await {
+            Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
+            _ => String::new(),
+        }
+    }
+
     /// HashKV of one endpoint at a revision.
     pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
         let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(hash) = self.batched_hash(&name, revision).await {
+            return Probe::answered(hash, began.elapsed());
+        }
         let rev = format!("--rev={revision}");
         self.tell(endpoint, &["endpoint", "hashkv", &rev], |text| {
             json::parse_hash_kv(text, &name, revision)

@@ -88,6 +88,20 @@ fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Resu
         .ok_or_else(|| format!("etcdctl says nothing of {endpoint}"))
 }
 
+/// Whether the output of `endpoint status` or `endpoint hashkv` has an entry for exactly this endpoint.
+pub fn lists(text: &str, endpoint: &str) -> bool {
+    read::<Vec<serde_json::Value>>(text)
+        .is_ok_and(|all| all.iter().any(|entry| entry["Endpoint"] == endpoint))
+}
+
+/// Whether the output of `endpoint health` reports this endpoint as healthy.
+pub fn is_healthy(text: &str, endpoint: &str) -> bool {
+    read::<Vec<serde_json::Value>>(text).is_ok_and(|all| {
+        all.iter()
+            .any(|entry| entry["endpoint"] == endpoint && entry["health"] == true)
+    })
+}
+
 fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
     // Some versions say a word before the JSON.
     let from = text.find(['{', '[']).unwrap_or(0);
@@ -254,6 +268,18 @@ pub fn parse_hash_kv(text: &str, endpoint: &str, revision: i64) -> Result<HashKv
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_member_of_a_batch_never_answers_for_another() {
+        let health = r#"[{"endpoint":"a","health":true},{"endpoint":"b","health":false}]"#;
+        assert_eq!(
+            ["a", "b", "c"].map(|name| is_healthy(health, name)),
+            [true, false, false]
+        );
+        let status = r#"[{"Endpoint":"a","Status":{}}]"#;
+        assert_eq!(["a", "b"].map(|name| lists(status, name)), [true, false]);
+        assert!(!lists("", "a") && !is_healthy("null", "a"));
+    }
 
     // Ids above 2^53, as 3.4 and 3.5 write them; the same quoted.
     const LIST: &str = r#"{"header":{"cluster_id":14841639068965178418,"member_id":18446744073709551615,"raft_term":4},
