@@ -199,7 +199,8 @@ fn noted_if_bare(mut way: ApiWay, settings: &Settings, has_certificate: bool) ->
         way.tls.insecure |= way.tls.ca.is_none() && settings.login.is_none();
         way.notes.push(
             "no client certificate for etcd was given or found. Use --ssh USER@{address}, pass --cacert, --cert \
-             and --key, or run this command on a control-plane node with `--via local`"
+             and --key, or run this command on a control-plane node with `--via local`. If Docker runs \
+             etcd, --docker-host ssh://root@{address} also works"
                 .to_owned(),
         );
     }

@@ -11,8 +11,8 @@ pub enum HelperPodError {
     /// The API server or the kubelet.
     #[error(transparent)]
     Api(#[from] KubeError),
-    /// The account has no right to it.
-    #[error("no right to {verb} {what} in namespace {namespace}: {message}")]
+    /// The account has no permission to it.
+    #[error("no permission to {verb} {what} in namespace {namespace}: {message}")]
     NoRight {
         /// `create`, `delete`, …
         verb: &'static str,
@@ -52,7 +52,7 @@ pub enum HelperPodError {
         why: String,
     },
     /// A folder of the node that it needs is not there.
-    #[error("node {node} has no such folder for the helper pod: {why}")]
+    #[error("node {node} lacks a path that the helper pod needs: {why}")]
     NoFolder {
         /// Node.
         node: String,
@@ -71,8 +71,8 @@ pub enum HelperPodError {
     },
     /// The kubelet takes no notice of it.
     #[error(
-        "the kubelet of node {node} has taken no notice of the helper pod for {seconds} s: it does not \
-         run, or does not reach the API server"
+        "the kubelet of node {node} did not pick up the helper pod within {seconds} s: it is not \
+         running, or cannot reach the API server"
     )]
     NotSeen {
         /// Node.
@@ -89,13 +89,15 @@ pub enum HelperPodError {
         message: String,
     },
     /// The connection to the helper ended before its answer.
-    #[error("the connection to the helper pod on node {node} ended before its answer did")]
+    #[error(
+        "the connection to the helper pod on node {node} closed before the response was complete"
+    )]
     CutOff {
         /// Node.
         node: String,
     },
     /// It was deleted, and its kubelet does not take it away.
-    #[error("the helper pod on node {node} was deleted and is still there {seconds} s later")]
+    #[error("the helper pod on node {node} still exists {seconds} s after it was deleted")]
     Stays {
         /// Node.
         node: String,
@@ -103,7 +105,7 @@ pub enum HelperPodError {
         seconds: u64,
     },
     /// It ended by itself.
-    #[error("the helper pod on node {node} ended: {why}")]
+    #[error("the helper pod on node {node} exited: {why}")]
     Ended {
         /// Node.
         node: String,
@@ -197,64 +199,38 @@ impl Explain for HelperPodError {
     }
 
     fn hint(&self) -> Option<String> {
+        const NO_POD: &str =
+            "Use `--ssh USER@{address}` or, on the node, `--via local`, which need no helper pod";
         Some(match self {
             Self::Api(error) => return error.hint(),
             Self::Ended { .. } => return None,
-            Self::NoRight { .. } => {
-                "`kubectl etcd-health --rbac` prints the ClusterRole that each way needs".to_owned()
-            }
-            // Kubernetes up to 1.24 (plugin/pkg/admission/security/podsecuritypolicy/admission.go):
-            // older ones say it in other words.
+            Self::NoRight { .. } => "Print the roles that each access method needs:\n  kubectl etcd-health --rbac".to_owned(),
+            // Kubernetes up to 1.24. The wording depends on the release.
             Self::NotAdmitted { message, .. }
                 if message.contains("PodSecurityPolicy")
                     || message.contains("pod security policy") =>
             {
-                "let the account use a policy that allows privileged pods (`kubectl get psp`): \
-                 `kubectl -n kube-system create role privileged --verb=use \
-                 --resource=podsecuritypolicies.policy --resource-name=POLICY`, then a rolebinding to \
-                 it; or work on the node itself with `--via local`"
-                    .to_owned()
+                format!("{NO_POD}. Otherwise, find a policy that allows privileged pods (`kubectl get psp`), \
+                     and bind this role to your account:\n  kubectl -n kube-system create role privileged \
+                     --verb=use --resource=podsecuritypolicies.policy --resource-name=POLICY")
             }
-            Self::NotAdmitted { message, .. } if message.contains("PodSecurity") => {
-                "let privileged pods into that namespace: `kubectl label namespace kube-system \
-                 pod-security.kubernetes.io/enforce=privileged --overwrite`; or work on the node \
-                 itself with `--via local`"
-                    .to_owned()
-            }
-            Self::NotAdmitted { .. } => {
-                "exempt the namespace kube-system from that policy, or work on the node itself \
-                 with `--via local`"
-                    .to_owned()
-            }
-            Self::AlwaysPull { .. } => {
-                "give an image that the node can pull with `--helper-image IMAGE` (any image does, \
-                 also one without a shell), or work on the node itself with `--via local`"
-                    .to_owned()
-            }
-            Self::NoImage { .. } => {
-                "give an image that is on the node or that it can pull with `--helper-image IMAGE` \
-                 (any image does, also one without a shell)"
-                    .to_owned()
-            }
-            Self::NoFolder { .. } => "see on the node why the folder that etcd's manifest names is \
-                 missing: a file system that is not mounted, say; where its data is gone for good, make \
-                 the empty folder (`mkdir -m 700`). The folder of `--aside-dir` is to be made by you, too"
-                .to_owned(),
-            Self::NotStarted { node, .. } => format!(
-                "look at the kubelet of that node (`systemctl status kubelet`, `kubectl describe \
-                 node {node}`), or work on the node itself with `--via local`"
-            ),
-            Self::KubeletAway { .. } | Self::CutOff { .. } | Self::Stays { .. } => {
-                "see whether the kubelet of that node runs (`systemctl status kubelet` there), then \
-                 go on: what was done so far stays as it is"
-                    .to_owned()
-            }
-            Self::NotSeen { .. } => "see on the node whether its kubelet runs (`systemctl status \
-                 kubelet`, `journalctl -u kubelet`). Where it does, work on the node itself with `--via \
-                 local`: as kubeadm sets it up from 1.33 on, it speaks to the API server of its own node, \
-                 which is down with the etcd there. Where it does not, bring it back first: nothing else \
-                 ends the etcd pod or starts the new one"
-                .to_owned(),
+            Self::NotAdmitted { message, .. } if message.contains("PodSecurity") => format!(
+                "{NO_POD}. Otherwise, allow privileged pods:\n  kubectl label namespace kube-system \
+                 pod-security.kubernetes.io/enforce=privileged --overwrite"),
+            Self::NotAdmitted { .. } => format!("{NO_POD}. Otherwise, exempt the namespace kube-system from that policy."),
+            Self::AlwaysPull { .. } | Self::NoImage { .. } => format!(
+                "{NO_POD}. Otherwise, name an image that the node can pull with `--helper-image IMAGE`. \
+                 Any image works, even one without a shell."),
+            Self::NoFolder { .. } => "Check on the node why the path is missing; a file system may not be \
+                 mounted. If etcd's data is permanently lost, or the path is that of `--aside-dir`, \
+                 create an empty directory with mode 700.".to_owned(),
+            Self::NotStarted { node, .. } => format!("{NO_POD}. To find out why the pod did not start, run:\n  kubectl describe node {node}"),
+            Self::KubeletAway { .. } | Self::CutOff { .. } | Self::Stays { .. } =>
+                "Completed steps are kept. Before you resume, check the kubelet on the node:\n  \
+                 systemctl status kubelet".to_owned(),
+            Self::NotSeen { .. } => format!(
+                "Since kubeadm 1.33, a kubelet loses its API server when the etcd member on its node \
+                 fails. {NO_POD}. The kubelet must be running; check that on the node:\n  systemctl status kubelet"),
         })
     }
 }
