@@ -44,7 +44,7 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     let output = as_jane(stand, &["node", &name, "--yes"]);
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(
-        output.stderr.contains("no right to create pods"),
+        output.stderr.contains("no permission to create pods"),
         "{output:?}"
     );
     assert!(output.stderr.contains("--rbac"), "{output:?}");

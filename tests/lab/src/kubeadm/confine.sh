@@ -92,6 +92,10 @@ for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/p
     mount --bind "$node/sysctl/${name##*/}" "/proc/sys/$name"
 done
 
+# The stand-in for systemctl.
+mkdir -p "$node/etc/lab/sbin"
+mount --bind "$node/etc/lab/sbin" /usr/local/sbin
+
 # A read-only root. Tests share their temporary directories with the node.
 for writable in "$node" /tmp /var/tmp; do
     mount --rbind "$writable" "$writable"

@@ -39,6 +39,11 @@ GOGC=300 exec {UNPRIVILEGED} {} \
 
 /// Lets the kubelet start.
 pub(super) fn enable(node: &Node) -> Result<()> {
+    // Only now, because kubeadm would try to use it.
+    write_program(
+        &node.host_path("/etc/lab/sbin/systemctl"),
+        include_str!("systemctl.sh"),
+    )?;
     let path = node.host_path(ENABLED);
     fs::write(&path, "").map_err(LabError::file("write", &path))
 }
