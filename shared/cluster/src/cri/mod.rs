@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The container runtime interface of this machine, as far as one question needs it: does a container run?
+//! A minimal client of the Container Runtime Interface (CRI): it lists and stops containers.
 
-mod runs;
+mod client;
 mod wire;
 
-pub use runs::{SOCKETS, runs};
+pub use client::{SOCKETS, runs, stop};

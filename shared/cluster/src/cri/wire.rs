@@ -50,3 +50,13 @@ pub struct Container {
     #[prost(string, tag = "1")]
     pub id: String,
 }
+
+/// StopContainerRequest.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct StopContainerRequest {
+    #[prost(string, tag = "1")]
+    pub container_id: String,
+    /// Seconds between SIGTERM and SIGKILL.
+    #[prost(int64, tag = "2")]
+    pub timeout: i64,
+}

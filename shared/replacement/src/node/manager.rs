@@ -90,6 +90,12 @@ pub trait MemberManager {
 
     /// What an operator would type for a step.
     fn commands(&self, step: NodeStep<'_>) -> Vec<String>;
+
+    /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
+    /// report, as an error if they have not recovered, or `None` if the manager knows of none.
+    async fn wait_ready(&self, _: &crate::run::StopFlag) -> Option<Result<String, String>> {
+        None
+    }
 }
 
 /// Steps that happen on the node, for [`MemberManager::commands`].

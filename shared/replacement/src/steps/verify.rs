@@ -57,7 +57,14 @@ impl Step for Verify {
                 ));
             }
         }
-        context.api_server = api_server::readiness(context.cluster, &context.stop).await;
+        let progress = context
+            .printer
+            .progress("waiting for the node and its API server", None);
+        context.api_server = match context.node.wait_ready(&context.stop).await {
+            None => api_server::readiness(context.cluster, &context.stop).await,
+            of_node => of_node,
+        };
+        progress.finish_and_clear();
         Ok(())
     }
 }

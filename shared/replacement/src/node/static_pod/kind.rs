@@ -219,7 +219,7 @@ async fn open(
                 "name one with `--helper-image IMAGE` (any image does, also one without a shell)",
             )
         })?;
-    let mut folders = BTreeSet::from([names::ABOVE.to_owned()]);
+    let mut folders = BTreeSet::from([names::FOLDER.to_owned()]);
     if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
         pod::add(&mut folders, &on_node.folders);
     }
@@ -232,6 +232,9 @@ async fn open(
         image,
         may_pull: settings.helper_image.is_some(),
         program,
+        own_directories: vec![names::KEPT.to_owned()],
+        files: vec![names::KUBELET.to_owned()],
+        created: jiff::Timestamp::now(),
         folders: RefCell::new(folders),
         target,
     };
@@ -248,23 +251,16 @@ fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
         "" => String::new(),
         why => format!(" ({why})"),
     };
-    let gone = removal.map(|removal| {
-        format!(
-            ". Where the machine is gone for good, remove the member with `{removal}`, `kubectl delete node \
-             {node}`, and join a new one with `kubeadm join --control-plane`"
-        )
-    });
+    let gone = removal.map(|removal| format!(
+"\nIf the machine is permanently lost, run these commands and join a new control-plane node:\n  \
+             {removal}\n  kubectl delete node {node}"));
     Refusal::new(
         RefusalId::NodeNotReady,
+        format!("node {node} is NotReady{why}, so no helper pod can run there"),
         format!(
-            "node {node} is not ready{why}; its etcd may still run, and nothing can be done \
-                 there through the API"
-        ),
-        format!(
-            "see on the node whether its kubelet runs (`systemctl status kubelet`). Where it does, \
-                 work on the node itself with `--via local`: as kubeadm sets it up from 1.33 on, it speaks \
-                 to the API server of its own node, which is down with the etcd there. Where it does not, \
-                 bring it back first{}",
+            "Since kubeadm 1.33, a node becomes NotReady when its etcd member fails. Add `--ssh \
+             USER@{{address}}`, or run this command on the node with `--via local`. The kubelet must be \
+             running; check that on the node:\n  systemctl status kubelet{}",
             gone.unwrap_or_default()
         ),
     )

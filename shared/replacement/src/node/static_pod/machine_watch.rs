@@ -11,6 +11,7 @@ use cluster::machine::Machine;
 use containers::docker::ListFilter;
 use diagnosis::model::{ProcessState, RefusalId};
 
+use super::control_plane::{ControlPlane, labels};
 use super::manifest::Manifest;
 use super::names;
 use super::own_api_server::ApiServers;
@@ -30,6 +31,14 @@ pub struct MachinePod {
 }
 
 impl MachinePod {
+    fn control_plane<'a>(&'a self, servers: &'a ApiServers) -> ControlPlane<'a> {
+        ControlPlane {
+            machine: &self.machine,
+            node: &self.member,
+            servers,
+        }
+    }
+
     async fn manifest(&self, path: &str) -> Option<Manifest> {
         Manifest::parse(&self.machine.read_text(path).await.ok()?)
     }
@@ -56,11 +65,7 @@ impl MachinePod {
     /// If no runtime answers, the process list and the database lock decide.
     async fn has_running_container(&self) -> bool {
         let pod = format!("etcd-{}", self.member);
-        let labels = [
-            ("io.kubernetes.pod.namespace", "kube-system"),
-            ("io.kubernetes.pod.name", pod.as_str()),
-            ("io.kubernetes.container.name", "etcd"),
-        ];
+        let labels = labels(&pod, "etcd");
         for socket in cri::SOCKETS {
             if cri::runs(self.machine.as_ref(), socket, &labels).await == Some(true) {
                 return true;
@@ -127,6 +132,22 @@ impl PodWatch for MachinePod {
             sentence: format!("no kubelet runs on {}", self.machine.name()),
             remedy: "start the kubelet first (`systemctl status kubelet`), because it has to start the new etcd pod".to_owned(),
         })
+    }
+
+    async fn stop(&self, servers: &ApiServers) {
+        self.control_plane(servers).stop_etcd().await;
+    }
+
+    async fn restarts_kubelet(&self, servers: &ApiServers) -> bool {
+        servers.kubelet_fails_with(&self.member).await
+    }
+
+    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String> {
+        self.control_plane(servers).readiness(address).await
+    }
+
+    async fn end_back_off(&self, servers: &ApiServers) {
+        self.control_plane(servers).end_back_off().await;
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {

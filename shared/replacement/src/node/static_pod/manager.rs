@@ -10,7 +10,7 @@ use serde_json::json;
 use super::changed::changed;
 use super::manifest::{Manifest, OnNode};
 use super::node::StaticPodNode;
-use super::seen::Manifests;
+use super::seen::{MOST_BYTES, Manifests};
 use super::{names, script};
 use crate::node::data::{self, Places};
 use crate::node::transport::check;
@@ -19,9 +19,11 @@ use crate::node::{
     Leftover, LeftoverKind, MemberManager, NewStart, NodeError, NodeStep, RunRecord, Saved, Watch,
 };
 use crate::node_view::{LockHolder, NodeView};
+use crate::run::StopFlag;
 
 /// A kubelet looks at once, or every 20 s where it cannot watch the folder; the pod has 30 s to end.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
+const READY_DEADLINE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(500);
 /// A pod that is no longer seen has ended: whatever holds its database for longer than this is another
 /// process.
@@ -108,9 +110,9 @@ impl MemberManager for StaticPodNode {
                 return Err(self.edited(file));
             }
             let (from, to) = (names::of_kubelet(file), names::stopped());
-            self.done(&["mkdir", names::KEPT, "--", "rename", &from, &to])
-                .await?;
+            self.move_manifest(&from, &to).await?;
         }
+        self.watch.stop(&manifests.api_servers).await;
         self.see_gone(&on_node.places).await?;
         data::hold(self.runner.as_ref(), &on_node.places).await
     }
@@ -206,7 +208,7 @@ impl MemberManager for StaticPodNode {
         } else {
             return Err(self.unexpected("its manifest is gone"));
         };
-        self.done(&["rename", &from, &names::of_kubelet(&saved.name)])
+        self.move_manifest(&from, &names::of_kubelet(&saved.name))
             .await
     }
 
@@ -225,7 +227,7 @@ impl MemberManager for StaticPodNode {
             )));
         }
         let to = names::of_kubelet(&saved.name);
-        self.done(&["rename", &names::stopped(), &to]).await
+        self.move_manifest(&names::stopped(), &to).await
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
@@ -270,7 +272,46 @@ impl MemberManager for StaticPodNode {
     }
 
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
-        script::commands(&self.node, step)
+        let restarts =
+            matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true);
+        let mut commands = script::commands(&self.node, step);
+        if restarts {
+            commands
+                .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
+            commands.push("systemctl try-restart kubelet".to_owned());
+        }
+        commands
+    }
+
+    async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
+        let node = &self.node;
+        let servers = match self.manifests().await {
+            Ok(manifests) => manifests.api_servers,
+            Err(error) => {
+                return Some(Err(format!(
+                    "cannot check whether node {node} is Ready: {error}"
+                )));
+            }
+        };
+        // A node that only runs etcd has no API server and need not be part of the cluster.
+        let address = servers.own.address.as_deref()?;
+        self.watch.end_back_off(&servers).await;
+        let began = Instant::now();
+        loop {
+            let Err(reason) = self.watch.readiness(&servers, address).await else {
+                return Some(Ok(format!(
+                    "node {node} is Ready and its API server answers"
+                )));
+            };
+            if stop.is_set() || began.elapsed() > READY_DEADLINE {
+                return Some(Err(format!(
+                    "etcd is healthy, but node {node} has not recovered yet: {reason}. The kubelet can wait \
+                     up to five minutes before it restarts the API server. To skip that wait, run this \
+                     on the node:\n  sudo systemctl restart kubelet"
+                )));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 }
 
@@ -361,6 +402,30 @@ impl StaticPodNode {
             to = names::kept(&crate::run::stamp(jiff::Timestamp::now()));
         }
         self.done(&["rename", &names::stopped(), &to]).await
+    }
+
+    /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
+    async fn move_manifest(&self, from: &str, to: &str) -> Result<(), NodeError> {
+        if !self.runner.has_separate_mounts() {
+            return self
+                .done(&["mkdir", names::KEPT, "--", "rename", from, to])
+                .await;
+        }
+        // The original is removed only after a durable, identical copy exists. The kubelet ignores the
+        // temporary names, because they start with a dot.
+        let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let original = format!(
+            "{directory}/.kubectl-etcd-moved-{}",
+            jiff::Timestamp::now().as_millisecond()
+        );
+        let length = MOST_BYTES.to_string();
+        let commands = [
+            &["write", to, "--from", from, "--like", from, "--new"][..],
+            &["rename", from, &original],
+            &["same", &original, to, "0", &length],
+            &["release", &original],
+        ];
+        self.done(&commands.join(&"--")).await
     }
 
     async fn done(&self, words: &[&str]) -> Result<(), NodeError> {

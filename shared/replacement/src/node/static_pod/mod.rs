@@ -4,6 +4,7 @@
 //! a file of the node.
 
 mod changed;
+mod control_plane;
 mod kind;
 mod look;
 mod machine_watch;

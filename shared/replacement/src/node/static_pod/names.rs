@@ -7,8 +7,7 @@ use crate::node::data::names::is_stamp;
 /// The kubelet's `staticPodPath` as kubeadm sets it.
 pub const FOLDER: &str = "/etc/kubernetes/manifests";
 
-/// The folder above: one mount holds the manifests and what is kept of them, because nothing can be
-/// renamed from one mount to another.
+/// kubeadm's configuration directory. It holds the cluster's CA key, so no helper pod mounts it.
 pub const ABOVE: &str = "/etc/kubernetes";
 
 /// Where the tool keeps manifests: beside the kubelet's folder, never in it, for the kubelet runs

@@ -32,6 +32,8 @@ pub(super) struct Cache {
     pub(super) version: Option<Option<Version>>,
     /// The manifest as it was when it was first looked at, which the plan was made from.
     pub(super) planned: Option<String>,
+    /// Whether the plan has to show a restart of the kubelet.
+    pub(super) restarts_kubelet: Option<bool>,
 }
 
 impl StaticPodNode {
@@ -73,7 +75,12 @@ impl StaticPodNode {
     }
 
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
-        seen::read(self.runner.as_ref()).await
+        let manifests = seen::read(self.runner.as_ref()).await?;
+        if self.cache.borrow().restarts_kubelet.is_none() {
+            let restarts = self.watch.restarts_kubelet(&manifests.api_servers).await;
+            self.cache.borrow_mut().restarts_kubelet = Some(restarts);
+        }
+        Ok(manifests)
     }
 
     /// Where the files of `manifest` are, with their folders at hand.

@@ -31,9 +31,30 @@ pub struct ApiServers {
     pub hosts: String,
 }
 
+impl ApiServers {
+    /// Whether the kubelet loses its API server when the member on this node stops.
+    pub async fn kubelet_fails_with(&self, node: &str) -> bool {
+        let node = NodeObservation {
+            name: node.to_owned(),
+            addresses: self.own.address.iter().cloned().collect(),
+            ..NodeObservation::default()
+        };
+        self.failing_server_of_kubelet(&node).await.is_some()
+    }
+
+    async fn failing_server_of_kubelet(&self, node: &NodeObservation) -> Option<&str> {
+        let server = self.of_kubelet.as_deref()?;
+        let found = addresses(server, &self.hosts).await;
+        (self.own.goes_down_with(node) && is_own(server, &found, node, self.own.port, true))
+            .then_some(server)
+    }
+}
+
 /// An API server in a static pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnApiServer {
+    /// `--advertise-address`. `None` if the node has no API server manifest.
+    pub address: Option<String>,
     /// `--secure-port`.
     pub port: u16,
     /// `--etcd-servers`.
@@ -45,6 +66,7 @@ impl Default for OwnApiServer {
     /// (kubernetes cmd/kubeadm/app/phases/controlplane/manifests.go).
     fn default() -> Self {
         Self {
+            address: None,
             port: 6443,
             etcd: vec!["https://127.0.0.1:2379".to_owned()],
         }
@@ -68,6 +90,7 @@ impl OwnApiServer {
         let usual = Self::default();
         let etcd = flags.get("etcd-servers");
         Some(Self {
+            address: flags.get("advertise-address").map(str::to_owned),
             port: flags
                 .get("secure-port")
                 .and_then(|port| port.parse().ok())
@@ -113,11 +136,8 @@ pub async fn obstacle(
         return None;
     }
     let port = there.own.port;
-    if let Some(of_kubelet) = &there.of_kubelet {
-        let found = addresses(of_kubelet, &there.hosts).await;
-        if is_own(of_kubelet, &found, target, port, true) {
-            return Some(by_kubelet(of_kubelet, target));
-        }
+    if let Some(of_kubelet) = there.failing_server_of_kubelet(target).await {
+        return Some(by_kubelet(of_kubelet, target));
     }
     let found = addresses(server, "").await;
     let is_here = machine_name().eq_ignore_ascii_case(&target.name);
@@ -200,13 +220,11 @@ fn by_kubelet(server: &str, target: &NodeObservation) -> Obstacle {
     Obstacle {
         refusal: RefusalId::OwnApiServer,
         sentence: format!(
-            "the kubelet of node {name} speaks to {server}, the API server on that node itself, which \
-             stops answering together with the etcd there: nothing could then be done on that node \
-             through any API server"
+            "the kubelet of node {name} uses the API server on the same node ({server}), which fails \
+             with the etcd member, so no helper pod can run there"
         ),
         remedy: format!(
-            "work on node {name} itself: copy this program there and give the same command with `--via \
-             local` instead of a kubeconfig"
+            "add `--ssh USER@{{address}}`, or run this command on node {name} with `--via local`"
         ),
     }
 }

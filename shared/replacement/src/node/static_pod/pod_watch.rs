@@ -10,7 +10,7 @@ use cluster::kubernetes::helper_pod::{patiently, remove_of_run};
 use cluster::kubernetes::pods::{Execution, log_with_previous};
 use cluster::kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 use diagnosis::model::NodeObservation;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
 
 use super::own_api_server::{self, ApiServers};
@@ -30,6 +30,20 @@ pub trait PodWatch {
 
     /// What forbids the work, by who has to act on the node and what that needs.
     async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle>;
+
+    /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
+    async fn stop(&self, _: &ApiServers) {}
+
+    /// Whether [`stop`](Self::stop) restarts the kubelet and the API server.
+    async fn restarts_kubelet(&self, _: &ApiServers) -> bool {
+        false
+    }
+
+    /// Checks once that the node is Ready and that its API server, at `address`, answers.
+    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String>;
+
+    /// Makes the kubelet start an API server that is in a crash-loop back-off, if that is possible.
+    async fn end_back_off(&self, _: &ApiServers) {}
 
     /// From now on the work is that of another run: one that is taken over.
     fn work_for(&self, _: &str) {}
@@ -101,6 +115,28 @@ impl PodWatch for MirrorPod {
         self.obstacle.get_or_init(|| found).clone()
     }
 
+    /// The API server may be unreachable from here, so this relies on its readiness probe.
+    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+        let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        let name = format!("kube-apiserver-{}", self.node.name);
+        let pod = patiently(&self.target, "the API server pod", || pods.get(&name)).await;
+        let status = pod
+            .map_err(|error| error.to_string())?
+            .status
+            .unwrap_or_default();
+        if !status
+            .conditions
+            .iter()
+            .flatten()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+        {
+            return Err(format!("pod {name} is not ready"));
+        }
+        let nodes: Api<Node> = Api::all(self.target.client.clone());
+        let node = patiently(&self.target, "the node", || nodes.get(&self.node.name)).await;
+        node_readiness(&node.map_err(|error| error.to_string())?)
+    }
+
     fn work_for(&self, run: &str) {
         self.run.replace(run.to_owned());
     }
@@ -109,6 +145,23 @@ impl PodWatch for MirrorPod {
         let run = self.run.borrow().clone();
         // They end by themselves, and the next run removes them then.
         let _ = remove_of_run(&self.target, &self.namespace, &run).await;
+    }
+}
+
+/// Fails with the kubelet's reason unless the node is Ready.
+pub fn node_readiness(node: &Node) -> Result<(), String> {
+    let mut conditions = node
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten());
+    match conditions.find(|condition| condition.type_ == "Ready") {
+        Some(ready) if ready.status == "True" => Ok(()),
+        ready => {
+            let reason = ready
+                .and_then(|ready| ready.message.as_deref())
+                .unwrap_or("no status");
+            Err(format!("it is NotReady ({})", reason.trim_end_matches('.')))
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use crate::node::transport::{HelperRunner, check};
 use crate::node_view::Obstacle;
 
 /// Longer files are no manifests of etcd.
-const MOST_BYTES: u64 = 1 << 18;
+pub const MOST_BYTES: u64 = 1 << 18;
 
 /// The manifests of a node: the kubelet's, and what the tool keeps.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -80,7 +80,10 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let mut wanted: Vec<String> = Vec::new();
     for line in &lines {
         match line {
-            Outcome::Stat(stat) if stat.kind != Kind::Folder || stat.mount_point == Some(true) => {
+            Outcome::Stat(stat)
+                if stat.kind != Kind::Folder
+                    || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
+            {
                 found.obstacles.push(odd_folder(runner.place(), stat.kind));
             }
             Outcome::Entry(stat)

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use jiff::Timestamp;
 use node_helper::Outcome;
 
 use super::holders;
@@ -50,6 +51,12 @@ pub struct PodRunner {
     pub program: Vec<u8>,
     /// Folders of the node that are at hand.
     pub folders: RefCell<BTreeSet<String>>,
+    /// Directories that are created on the node if they are missing.
+    pub own_directories: Vec<String>,
+    /// Files of the node that are only read.
+    pub files: Vec<String>,
+    /// Makes the pod's name unique to this command.
+    pub created: Timestamp,
 }
 
 impl PodRunner {
@@ -64,13 +71,15 @@ impl PodRunner {
             run: self.run.clone(),
             words: words.iter().map(|word| (*word).to_owned()).collect(),
             folders: self.folders.borrow().iter().cloned().collect(),
+            own_directories: self.own_directories.clone(),
+            files: self.files.clone(),
             sees_processes: true,
             deadline_seconds,
         }
     }
 
     fn name(&self) -> String {
-        name(&self.run, &self.folders.borrow(), &self.program)
+        name(&self.run, &self.folders.borrow(), self.created)
     }
 
     fn holder(&self) -> String {
@@ -92,6 +101,10 @@ impl HelperRunner for PodRunner {
 
     fn image(&self) -> Option<&str> {
         Some(&self.image)
+    }
+
+    fn has_separate_mounts(&self) -> bool {
+        true
     }
 
     async fn mount(&self, folders: &[String]) -> Result<(), NodeError> {
@@ -170,13 +183,13 @@ impl HelperRunner for PodRunner {
     }
 }
 
-/// What a helper pod is called. The name says which folders and which program it has: one of an earlier
-/// life with others is not taken, such as one that was begun before an update of this tool.
-fn name(run: &str, folders: &BTreeSet<String>, program: &[u8]) -> String {
+/// The name of a helper pod. Commands never share a pod, because each removes its own when it exits,
+/// and `plan` in a second terminal uses the id of the run in progress.
+fn name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
     let mut hasher = DefaultHasher::new();
-    (folders, program).hash(&mut hasher);
-    let both = hasher.finish() & 0xffff;
-    format!("kubectl-etcd-{}-{both:04x}", safe_name(run))
+    (folders, created).hash(&mut hasher);
+    let both = hasher.finish() & 0xffff_ffff;
+    format!("kubectl-etcd-{}-{both:08x}", safe_name(run))
 }
 
 /// Adds folders that are not within one of them already.
@@ -217,13 +230,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_helper_with_other_folders_or_another_program_has_another_name() {
+    fn a_helper_with_other_folders_or_of_another_command_has_another_name() {
         let folders = |all: &[&str]| all.iter().map(|path| (*path).to_owned()).collect();
-        let of = |all: &[&str], program: &[u8]| name("R 1", &folders(all), program);
-        let usual = of(&["/a"], b"1");
+        let of = |all: &[&str], created: Timestamp| name("R 1", &folders(all), created);
+        let usual = of(&["/a"], Timestamp::MIN);
         assert!(usual.starts_with("kubectl-etcd-r-1-"), "{usual}");
-        assert_eq!(usual, of(&["/a"], b"1"));
-        assert_ne!(usual, of(&["/a", "/b"], b"1"));
-        assert_ne!(usual, of(&["/a"], b"2"));
+        assert_eq!(usual, of(&["/a"], Timestamp::MIN));
+        assert_ne!(usual, of(&["/a", "/b"], Timestamp::MIN));
+        assert_ne!(usual, of(&["/a"], Timestamp::MAX));
     }
 }

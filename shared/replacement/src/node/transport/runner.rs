@@ -25,6 +25,11 @@ pub trait HelperRunner {
         None
     }
 
+    /// Whether each directory is a separate mount, so that files cannot be renamed between them.
+    fn has_separate_mounts(&self) -> bool {
+        false
+    }
+
     /// Brings these folders of the node within reach, where they are not yet.
     async fn mount(&self, _: &[String]) -> Result<(), NodeError> {
         Ok(())

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The kubelet and the API server next to the member, managed over ssh or on the node itself.
+//!
+//! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the
+//! member is down. The kubelet deletes and creates the mirror pod before it acts on a changed manifest,
+//! and waits for each of those requests to time out. A restarted kubelet that has never reached an API
+//! server skips them. It has also forgotten the old pod and the API server's crash-loop back-off.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use cluster::cri;
+use cluster::etcd::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
+use cluster::machine::{Machine, Socket};
+use futures_util::future::BoxFuture;
+use net::{Pem, TlsMaterial};
+use serde_json::Value;
+
+use super::names;
+use super::own_api_server::ApiServers;
+use super::pod_watch::node_readiness;
+
+/// The default grace period of a pod.
+const ETCD_GRACE: Duration = Duration::from_secs(30);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(100);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const API_SERVER: &str = "kube-apiserver";
+
+pub struct ControlPlane<'a> {
+    pub machine: &'a Arc<dyn Machine>,
+    pub node: &'a str,
+    pub servers: &'a ApiServers,
+}
+
+impl ControlPlane<'_> {
+    /// Stops etcd after its manifest was moved out. Failures are ignored, because the caller then waits
+    /// for the kubelet to stop the pod, and verifies that it did.
+    pub async fn stop_etcd(&self) {
+        // Without CRI, only the current kubelet can stop the pod, so it must not be restarted.
+        if self.stop("etcd", ETCD_GRACE).await && self.servers.kubelet_fails_with(self.node).await {
+            // Otherwise it would serve the new kubelet from its cache. It cannot drain without etcd.
+            self.stop(API_SERVER, Duration::ZERO).await;
+            self.restart_kubelet().await;
+            // The old kubelet may have started it again before it noticed the move.
+            self.stop("etcd", ETCD_GRACE).await;
+        }
+    }
+
+    /// Restarts the kubelet if its API server is waiting out a back-off, which lasts up to five minutes.
+    pub async fn end_back_off(&self) {
+        let pod = format!("{API_SERVER}-{}", self.node);
+        for socket in cri::SOCKETS {
+            let runs = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
+            if runs == Some(false) && self.servers.kubelet_fails_with(self.node).await {
+                return self.restart_kubelet().await;
+            }
+        }
+    }
+
+    /// Returns whether a runtime confirmed that the container is not running.
+    async fn stop(&self, component: &str, grace: Duration) -> bool {
+        let pod = format!("{component}-{}", self.node);
+        let mut confirmed = false;
+        for socket in cri::SOCKETS {
+            confirmed |= cri::stop(
+                self.machine.as_ref(),
+                socket,
+                &labels(&pod, component),
+                grace,
+            )
+            .await
+            .is_some();
+        }
+        confirmed
+    }
+
+    async fn restart_kubelet(&self) {
+        // Unlike `restart`, this does not start a kubelet that an operator has stopped.
+        let restart = self.machine.run(&["systemctl", "try-restart", "kubelet"]);
+        let _ = tokio::time::timeout(RESTART_TIMEOUT, restart).await;
+    }
+
+    /// Asks the node's own API server, as the kubelet, whether it and the node are ready.
+    pub async fn readiness(&self, address: &str) -> Result<(), String> {
+        let tls = self
+            .credentials()
+            .await
+            .ok_or_else(|| format!("cannot read the credentials in {}", names::KUBELET))?;
+        let config = net::client_config(&tls).map_err(|error| error.to_string())?;
+        let dialer = Dialer::new(Arc::new(config), REQUEST_TIMEOUT)
+            .over(Arc::new(FromNode(Arc::clone(self.machine))));
+        let endpoint = Endpoint {
+            tls: true,
+            host: address.to_owned(),
+            port: self.servers.own.port,
+        };
+        let silent = |error: EtcdError| format!("its API server does not answer ({error})");
+        let mut connection = HttpConnection::open(&dialer, &endpoint)
+            .await
+            .map_err(silent)?;
+        let mut get = async |path: &str| {
+            let page = connection
+                .get(path, REQUEST_TIMEOUT)
+                .await
+                .map_err(silent)?;
+            match page.status {
+                200 => Ok(page.body),
+                status => Err(format!(
+                    "its API server answers {path} with status {status}"
+                )),
+            }
+        };
+        get("/readyz").await?;
+        let node = get(&format!("/api/v1/nodes/{}", self.node)).await?;
+        node_readiness(&serde_json::from_str(&node).map_err(|error| error.to_string())?)
+    }
+
+    /// The kubelet's certificates, which stay in memory.
+    async fn credentials(&self) -> Option<TlsMaterial> {
+        let text = self.machine.read_text(names::KUBELET).await.ok()?;
+        let config: Value = serde_saphyr::from_str(&text).ok()?;
+        let (cluster, user) = (
+            &config["clusters"][0]["cluster"],
+            &config["users"][0]["user"],
+        );
+        let pem = async |entry: &Value, field: &str| {
+            let text = match entry[format!("{field}-data")].as_str() {
+                Some(data) => base64::engine::general_purpose::STANDARD
+                    .decode(data)
+                    .ok()?,
+                None => self
+                    .machine
+                    .read_text(entry[field].as_str()?)
+                    .await
+                    .ok()?
+                    .into_bytes(),
+            };
+            Some(Pem {
+                origin: format!("{field} of {}", names::KUBELET),
+                text,
+            })
+        };
+        Some(TlsMaterial {
+            ca: Some(pem(cluster, "certificate-authority").await?),
+            cert: Some(pem(user, "client-certificate").await?),
+            key: Some(pem(user, "client-key").await?),
+            insecure: false,
+        })
+    }
+}
+
+/// The labels that the kubelet gives to a container of a static pod.
+pub fn labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
+    [
+        ("io.kubernetes.pod.namespace", "kube-system"),
+        ("io.kubernetes.pod.name", pod),
+        ("io.kubernetes.container.name", container),
+    ]
+}
+
+struct FromNode(Arc<dyn Machine>);
+
+impl StreamFactory for FromNode {
+    fn open<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
+        Box::pin(async move {
+            let stream = self
+                .0
+                .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+                .await;
+            stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
+        })
+    }
+}
