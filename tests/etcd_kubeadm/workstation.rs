@@ -42,6 +42,7 @@ pub fn a_kubeconfig_alone_is_refused(stand: &Stand) {
 pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
     let client = Client::start(stand);
     let output = behind_firewall(stand, || {
+        // The advice leaves the login to the user's ssh configuration, which is root's in the lab.
         let advised = |command: &str| {
             let report = shell(stand, command);
             assert_eq!(report.code, Some(4), "{report:?}");
@@ -49,16 +50,19 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
                 .stdout
                 .lines()
                 .filter_map(|line| Some(line.split_once("$ ")?.1));
-            let advice = commands.find(|line| {
-                line.starts_with("kubectl etcd-replace node n2") && line.contains("--ssh")
-            });
-            advice
-                .unwrap_or_else(|| panic!("{}", report.stdout))
-                .to_owned()
+            let advice = commands.find(|line| line.contains(" --ssh "));
+            let advice = advice.unwrap_or_else(|| panic!("{}", report.stdout));
+            advice.replace("'{address}'", "'ubuntu@{address}'")
         };
-        // With only a kubeconfig, the advice cannot name the login.
-        advised("kubectl etcd-health");
-        let command = advised("kubectl etcd-health --ssh ubuntu@{address}");
+        let mut command = advised("kubectl etcd-health");
+        // Once the kubelet no longer serves the pod's log, the advice is to diagnose over ssh first.
+        if command.starts_with("kubectl etcd-health") {
+            command = advised(&command);
+        }
+        assert!(
+            command.starts_with("kubectl etcd-replace node n2") && command.contains("ubuntu@"),
+            "{command}"
+        );
         // There is no terminal to confirm on.
         shell(stand, &format!("{command} --yes"))
     });

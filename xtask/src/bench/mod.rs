@@ -10,6 +10,7 @@ mod health;
 mod inspect;
 mod logs;
 mod recover;
+mod kubeadm;
 mod replace;
 mod ssh;
 mod startup;
@@ -38,6 +39,8 @@ pub enum Bench {
     Replace(replace::BenchReplace),
     /// `kubectl etcd-health --all-contexts` beside a shell loop over single checks
     Fleet,
+    /// Health and a replacement over ssh on kubeadm, compared with kubectl exec and a script
+    Kubeadm(kubeadm::BenchKubeadm),
     /// One check, for `bench db` itself
     #[command(hide = true)]
     DbOnce(db::BenchDbOnce),
@@ -55,6 +58,7 @@ impl Bench {
             Self::Recover(recover) => recover.run(printer),
             Self::Replace(replace) => replace.run(printer),
             Self::Fleet => fleet::run(printer),
+            Self::Kubeadm(kubeadm) => kubeadm.run(printer),
             Self::DbOnce(once) => once.run(printer),
         }
     }

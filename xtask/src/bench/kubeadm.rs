@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use cli::output::Printer;
+use lab::fault::Fault;
+use lab::{Lab, LabSpec, PATIENCE, Run, until};
+
+use super::health::{Programs, load_average, met};
+use super::times::{Times, row, seconds};
+
+/// Arguments of `bench kubeadm`.
+#[derive(Debug, clap::Args)]
+pub struct BenchKubeadm {
+    /// How many times to measure the health check
+    #[arg(long, default_value_t = 10, value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+}
+
+/// The manual procedure, run as root on the failed node. Arguments: etcdctl, the URL of a healthy
+/// member, and the name and peer URL of the failed one.
+const MANUAL_STEPS: &str = r#"
+set -eu
+etcdctl=$1 name=$3 peer=$4
+cd /etc/kubernetes
+export ETCDCTL_ENDPOINTS=$2 ETCDCTL_CACERT=pki/etcd/ca.crt
+export ETCDCTL_CERT=pki/etcd/healthcheck-client.crt ETCDCTL_KEY=pki/etcd/healthcheck-client.key
+"$etcdctl" snapshot save /var/lib/snapshot.db
+mv manifests/etcd.yaml .
+while pgrep -x etcd; do sleep 0.2; done
+"$etcdctl" member remove "$("$etcdctl" member list | grep ", $name, " | cut -d, -f1)"
+mv /var/lib/etcd/member /var/lib/etcd/member.old
+until added=$("$etcdctl" member add "$name" --peer-urls="$peer"); do sleep 0.5; done
+members=$(echo "$added" | grep '^ETCD_INITIAL_CLUSTER=' | cut -d'"' -f2)
+sed -i "s|--initial-cluster=.*|--initial-cluster=$members|" etcd.yaml
+mv etcd.yaml manifests
+"#;
+
+impl BenchKubeadm {
+    /// Measures a health check from a kubeconfig and a replacement over ssh.
+    pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
+        let programs = Programs::built();
+        printer.note(&format!(
+            "measuring the {} build; load average {}",
+            programs.profile,
+            load_average()
+        ));
+        let lab = Lab::up(LabSpec::kubeadm(format!("bench-{}", std::process::id())))?;
+        let measured = self
+            .health(&lab, &programs, printer)
+            .and_then(|fast| Ok(replacement(&lab, &programs, printer)? && fast));
+        lab.down()?;
+        Ok(if measured? || !programs.is_release() {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
+        })
+    }
+
+    fn health(&self, lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<bool> {
+        let files = [
+            ("cacert", "ca.crt"),
+            ("cert", "server.crt"),
+            ("key", "server.key"),
+        ];
+        let flags = files.map(|(flag, file)| format!("--{flag}=/etc/kubernetes/pki/etcd/{file}"));
+        let (mut ours, mut peer) = (Times::default(), Times::default());
+        for _ in 0..self.runs {
+            ours.add(Some(time(
+                plugin(lab, programs, "health").arg("--fail-on=degraded"),
+            )?));
+            let exec = lab
+                .kubectl()?
+                .args(["-n", "kube-system", "exec", "etcd-n1", "--"]);
+            peer.add(Some(time(
+                exec.args(["etcdctl", "endpoint", "status"]).args(&flags),
+            )?));
+        }
+        printer.data(&format!(
+            "{:28} {:>9} {:>9} {:>9}",
+            "seconds", "median", "min", "max"
+        ));
+        printer.data(&row("health from a kubeconfig", &ours, seconds));
+        printer.data(&row("kubectl exec etcdctl", &peer, seconds));
+        Ok(compare(ours.median(), peer.median(), 2.0, printer))
+    }
+}
+
+fn replacement(lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<bool> {
+    let ours = repair(
+        lab,
+        plugin(lab, programs, "replace").args(["node", "n2", "--ssh", "ubuntu@{address}", "--yes"]),
+    )?;
+    printer.data(&format!(
+        "{:28} {:>9}",
+        "replacement over ssh",
+        seconds(ours)
+    ));
+    lab.heal()?;
+    let etcdctl = lab.binaries().etcdctl.display().to_string();
+    let script = Run::new(lab.ssh().wrapper_folder.join("ssh"))
+        .args([
+            "ubuntu@n2",
+            "sudo",
+            "sh",
+            "-s",
+            &base::shell::quote(&etcdctl),
+        ])
+        .args([&lab.node(0).client_url(), "n2", &lab.node(1).peer_url()])
+        .input(MANUAL_STEPS);
+    let manual = repair(lab, script)?;
+    printer.data(&format!(
+        "{:28} {:>9}",
+        "the same steps as a script",
+        seconds(manual)
+    ));
+    Ok(compare(ours, manual, 1.0, printer))
+}
+
+/// Breaks n2 and waits until it is NotReady. Returns the time from the start of `command` until
+/// the node is Ready and all members are healthy.
+fn repair(lab: &Lab, command: Run) -> lab::Result<Duration> {
+    let wait_for = |status: &str| {
+        until(&format!("Ready={status} on n2"), 3 * PATIENCE, || {
+            let condition = format!("--for=condition=Ready={status}");
+            let waited = lab
+                .kubectl()
+                .and_then(|kubectl| kubectl.args(["wait", "node/n2", &condition]).ok());
+            waited.map_err(|error| error.to_string())
+        })
+    };
+    lab.break_(Fault::named("multiref")?, 1)?;
+    wait_for("Unknown")?;
+    let start = Instant::now();
+    command.ok()?;
+    wait_for("True")?;
+    lab.wait_healthy(PATIENCE)?;
+    Ok(start.elapsed())
+}
+
+fn plugin(lab: &Lab, programs: &Programs, name: &str) -> Run {
+    Run::new(programs.folder.join(format!("kubectl-etcd_{name}")))
+        .without_env("")
+        .env(
+            "PATH",
+            format!("{}:/usr/bin:/bin", lab.ssh().wrapper_folder.display()),
+        )
+        .env("HOME", lab.folder().join("bench-home"))
+        .env("KUBECONFIG", lab.kubeconfig())
+}
+
+fn time(command: Run) -> lab::Result<Duration> {
+    let start = Instant::now();
+    command.ok().map(|_| start.elapsed())
+}
+
+fn compare(ours: Duration, peer: Duration, limit: f64, printer: Printer) -> bool {
+    let ratio = ours.div_duration_f64(peer);
+    printer.data(&format!(
+        "ratio {ratio:.2}, target at most {limit}: {}",
+        met(ratio <= limit)
+    ));
+    ratio <= limit
+}
