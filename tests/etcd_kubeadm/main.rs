@@ -31,11 +31,11 @@ use stand::{SOAK, Stand};
 
 /// Runs scenarios in order, and prints how long each one took.
 macro_rules! chain {
-    ($stand:ident: $($scenario:path),+ $(,)?) => {$(
-        let start = std::time::Instant::now();
-        $scenario(&$stand);
-        eprintln!("passed in {} s: {}", start.elapsed().as_secs(), stringify!($scenario));
-    )+};
+    ($stand:ident: $($scenario:path),+ $(,)?) => {
+        let mut scenarios = lab::Scenarios::default();
+        $(scenarios.run(stringify!($scenario), || $scenario(&$stand));)+
+        scenarios.end();
+    };
 }
 
 #[test]

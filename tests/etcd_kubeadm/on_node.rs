@@ -32,7 +32,10 @@ pub fn replaces_only_the_local_member(stand: &Stand) {
     assert!(!other.success, "only its own member: {other:?}");
     let done = run(replace, &["node", &stand.name(2), "--yes"]);
     assert!(done.success, "{done:?}");
-    assert!(done.stdout.contains("replaced member"), "{done:?}");
+    assert!(
+        done.stdout.contains("is Ready and its API server answers"),
+        "{done:?}"
+    );
     eprintln!("{}{}", done.stderr, done.stdout);
     stand.assert_nodes_ready();
     stand.assert_whole();

@@ -68,7 +68,11 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
     });
     eprintln!("{}{}", output.stderr, output.stdout);
     assert_eq!(output.code, Some(0));
-    assert!(output.stdout.contains("n2 is Ready"));
+    assert!(
+        output
+            .stdout
+            .contains("is Ready and its API server answers")
+    );
     stand.assert_nodes_ready();
     client.finish(stand).assert_served();
     stand.assert_whole();

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::changed::changed;
 use super::manifest::{Manifest, OnNode};
 use super::node::StaticPodNode;
-use super::seen::{MOST_BYTES, Manifests};
+use super::seen::Manifests;
 use super::{names, script};
 use crate::node::data::{self, Places};
 use crate::node::transport::check;
@@ -418,7 +418,14 @@ impl StaticPodNode {
             "{directory}/.kubectl-etcd-moved-{}",
             jiff::Timestamp::now().as_millisecond()
         );
-        let length = MOST_BYTES.to_string();
+        let lines = check(
+            self.runner.place(),
+            self.runner.run(&["stat", from], None).await?,
+        )?;
+        let Some(Outcome::Stat(stat)) = lines.first() else {
+            return Err(self.unexpected(format!("cannot read the size of {from}")));
+        };
+        let length = stat.size_bytes.to_string();
         let commands = [
             &["write", to, "--from", from, "--like", from, "--new"][..],
             &["rename", from, &original],

@@ -13,7 +13,7 @@ use crate::node::transport::{HelperRunner, check};
 use crate::node_view::Obstacle;
 
 /// Longer files are no manifests of etcd.
-pub const MOST_BYTES: u64 = 1 << 18;
+const MOST_BYTES: u64 = 1 << 18;
 
 /// The manifests of a node: the kubelet's, and what the tool keeps.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -198,6 +198,10 @@ struct Quick;
 
 #[async_trait(?Send)]
 impl PodWatch for Quick {
+    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+        Err("it is NotReady".to_owned())
+    }
+
     async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
         Ok(None)
     }
@@ -299,4 +303,21 @@ async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     let refused = node.start(&saved()).await.unwrap_err();
     assert!(refused.to_string().contains("somebody has put a manifest"));
     assert_eq!(disk.files.borrow()[&manifest()], OLD);
+}
+
+#[tokio::test]
+async fn a_node_that_has_not_recovered_is_reported() {
+    let disk = Disk::new();
+    let node = node(&disk, usize::MAX);
+    let stop = crate::run::StopFlag::default();
+    stop.stop();
+    assert_eq!(node.wait_ready(&stop).await, None, "it has no API server");
+    let api_server = "kind: Pod\nmetadata: {name: api}\nspec:\n  containers:\n  - name: api\n    \
+                      command: [kube-apiserver, --advertise-address=10.0.0.1]\n";
+    disk.put(&names::of_kubelet("kube-apiserver.yaml"), api_server);
+    let warning = node.wait_ready(&stop).await.unwrap().unwrap_err();
+    assert!(
+        warning.contains("n1 has not recovered yet: it is NotReady"),
+        "{warning}"
+    );
 }
