@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -118,9 +118,10 @@ pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerif
                     why: error.to_string(),
                 })?
         }
-        (None, false) => {
-            Arc::new(rustls_platform_verifier::Verifier::new(provider).map_err(unusable)?)
-        }
+        (None, false) => Arc::new(SystemRoots {
+            provider,
+            verifier: OnceLock::new(),
+        }),
     })
 }
 
@@ -182,6 +183,58 @@ fn private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>, TlsError> {
             why: "broken PEM".to_owned(),
         },
     })
+}
+
+/// Loads the system's CAs on first use. Many runs never need them, and a container may have none.
+#[derive(Debug)]
+struct SystemRoots {
+    provider: Arc<CryptoProvider>,
+    verifier: OnceLock<Result<rustls_platform_verifier::Verifier, rustls::Error>>,
+}
+
+impl ServerCertVerifier for SystemRoots {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let load = || rustls_platform_verifier::Verifier::new(Arc::clone(&self.provider));
+        let verifier = self
+            .verifier
+            .get_or_init(load)
+            .as_ref()
+            .map_err(Clone::clone)?;
+        verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let algorithms = &self.provider.signature_verification_algorithms;
+        rustls::crypto::verify_tls12_signature(message, cert, dss, algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let algorithms = &self.provider.signature_verification_algorithms;
+        rustls::crypto::verify_tls13_signature(message, cert, dss, algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.provider
+            .signature_verification_algorithms
+            .supported_schemes()
+    }
 }
 
 /// Trusts whatever the server shows, but still checks that it owns the key.
