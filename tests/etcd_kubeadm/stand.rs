@@ -56,7 +56,7 @@ pub fn health() -> &'static Path {
 impl Stand {
     pub fn new() -> Self {
         Self {
-            lab: Lab::shared(LabSpec::kubeadm("rk")).unwrap(),
+            lab: Lab::shared(LabSpec::kubeadm("kubeadm")).unwrap(),
             home: tempfile::tempdir().unwrap(),
             said: RefCell::default(),
             has_certificate: false,
