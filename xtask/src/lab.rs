@@ -189,7 +189,7 @@ impl Break {
 
 fn how_to_reach(lab: &lab::Lab) -> String {
     let mut text = format!(
-        "etcd         {} on Docker {}\nendpoints    {}\ncacert       {}\ncert         {}\n\
+        "etcd         {} on container runtime {}\nendpoints    {}\ncacert       {}\ncert         {}\n\
          key          {}\n",
         lab.etcd_version(),
         lab.engine_version(),

@@ -234,7 +234,7 @@ async fn out_of_a_pod<'a>(
             Ok(tls) => return Ok((tls, pod)),
             Err(Unread::NoShell) => {
                 let why = format!(
-                    "the image of {place} has no shell, so its certificates cannot be read"
+                    "certificates and metrics were not checked, because the image of {place} has no shell; --ssh can check them"
                 );
                 let is_first = pods
                     .iter()
