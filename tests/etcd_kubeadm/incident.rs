@@ -91,8 +91,8 @@ fn assert_upgradable(stand: &Stand, node: usize) {
             ])
             .unwrap()
             .args(words)
-            // No CoreDNS runs here.
-            .arg("--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration")
+            // The lab has no CoreDNS, and no pod network for the Job.
+            .arg("--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration,CreateJob")
             .ok()
             .unwrap()
     };
