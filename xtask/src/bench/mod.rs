@@ -12,6 +12,7 @@ mod kubeadm;
 mod logs;
 mod recover;
 mod replace;
+mod service;
 mod ssh;
 mod startup;
 mod times;
@@ -35,6 +36,8 @@ pub enum Bench {
     Ssh,
     /// `kubectl etcd-replace recover` beside `etcdutl snapshot restore` and two joins
     Recover(recover::BenchRecover),
+    /// Replacing a systemd member over ssh, beside the same steps in a script
+    Service(service::BenchService),
     /// `kubectl etcd-replace node` beside the same steps as etcdctl's and docker's commands
     Replace(replace::BenchReplace),
     /// `kubectl etcd-health --all-contexts` beside a shell loop over single checks
@@ -54,6 +57,7 @@ impl Bench {
             Self::Logs(logs) => logs.run(printer),
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
+            Self::Service(service) => service.run(printer),
             Self::Ssh => ssh::run(printer),
             Self::Recover(recover) => recover.run(printer),
             Self::Replace(replace) => replace.run(printer),

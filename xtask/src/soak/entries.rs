@@ -64,6 +64,22 @@ pub const ENTRIES: &[Entry] = &[
         )],
     },
     Entry {
+        name: "service-power-cuts",
+        what: "a power cut of the node at every step of a replacement, on a systemd unit and on the RKE2 stand-in",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_services",
+            "--",
+            "kubeasz",
+            "rke2",
+            "--nocapture",
+        ],
+        env: &[("ETCD_SERVICES_POWER_CUTS", "all")],
+    },
+    Entry {
         name: "replace-outages",
         what: "a survivor dying and the target's network cut at every step of a replacement",
         cargo: &[

@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Both plugins on members that a real systemd runs. RKE2 and k3s are stand-ins.
+
+// A failed test shows what the plugins printed.
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod operator;
+mod rancher;
+mod units;

@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A lab, and what its operator does from a workstation.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use lab::{Leash, Output, PATIENCE, Run, ServiceLab, Style, Writers, until};
+use serde_json::Value;
+
+pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
+const TIMEOUTS: [(&str, &str); 2] = [
+    ("ETCDCTL_DIAL_TIMEOUT", "10s"),
+    ("ETCDCTL_COMMAND_TIMEOUT", "20s"),
+];
+
+pub fn health_binary() -> String {
+    let binary = lab::built(
+        REPLACE.as_ref(),
+        "kubectl-etcd_health",
+        "kubectl-etcd-health",
+    );
+    binary.unwrap().display().to_string()
+}
+
+/// The steps at which to cut the power: all of them in the soak test, and otherwise `usual`.
+pub fn power_cut_steps(usual: &'static str) -> Vec<&'static str> {
+    match std::env::var_os("ETCD_SERVICES_POWER_CUTS") {
+        Some(_) => vec![
+            "lock",
+            "snapshot",
+            "save",
+            "stop",
+            "remove",
+            "set-aside",
+            "add",
+            "recreate",
+            "wait",
+            "verify",
+        ],
+        None => vec![usual],
+    }
+}
+
+pub struct Operator {
+    pub lab: ServiceLab,
+    home: tempfile::TempDir,
+}
+
+impl Operator {
+    pub fn new(name: &str, styles: [Style; 3]) -> Self {
+        Self {
+            lab: ServiceLab::up(name, &styles).unwrap(),
+            home: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    #[track_caller]
+    pub fn shell(&self, node: usize, script: &str) -> String {
+        self.lab.shell(node, script).unwrap()
+    }
+
+    pub fn command(&self, program: &str, arguments: &str) -> Command {
+        let mut command = lab::user_command(program, self.home.path());
+        command
+            .env("PATH", self.lab.search_path())
+            .envs(TIMEOUTS)
+            .args(shlex::split(arguments).unwrap());
+        command
+    }
+
+    /// Runs etcd-replace, and checks its exit code and that it prints each phrase.
+    #[track_caller]
+    pub fn replace(&self, arguments: &str, code: i32, phrases: &[&str]) {
+        let output = Output::of(&mut self.command(REPLACE, arguments));
+        let text = output.stdout + &output.stderr;
+        println!("$ etcd-replace {arguments}\n{text}");
+        assert_eq!(output.code, Some(code));
+        assert!(!text.contains(Style::TOKEN));
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        for phrase in phrases {
+            assert!(text.contains(phrase), "{phrase:?} is missing");
+        }
+    }
+
+    /// Runs a plugin on a node, without any access flag.
+    pub fn on_node(&self, node: usize, binary: &str, arguments: &str) -> lab::Done {
+        let path = self.lab.install(node, binary.as_ref()).unwrap();
+        let run = self
+            .lab
+            .node(node)
+            .run(["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin"])
+            .unwrap();
+        let run = run.args(TIMEOUTS.map(|(name, value)| format!("{name}={value}")));
+        run.arg(path)
+            .args(arguments.split(' '))
+            .within(2 * PATIENCE)
+            .done()
+            .unwrap()
+    }
+
+    /// The JSON report over ssh. Only one node is named.
+    pub fn health(&self) -> Value {
+        let arguments = format!("-o json --ssh ubuntu@{}", self.lab.node(2).address);
+        let output = Output::of(&mut self.command(&health_binary(), &arguments));
+        assert!(!output.stdout.contains(Style::TOKEN));
+        output.json()
+    }
+
+    /// The arguments of the command that health advises, with `--yes`.
+    pub fn advice(&self) -> String {
+        // Just after each restart, a crashing service looks like one that is starting.
+        let words = until("the advice to replace the member", PATIENCE, || {
+            let report = self.health();
+            lab::advised_replacement(&report).ok_or_else(|| format!("{:#}", report["findings"]))
+        });
+        base::shell::join(words.unwrap().iter().map(String::as_str)) + " --yes"
+    }
+
+    fn journals(&self) -> String {
+        let runs = fs::read_dir(self.home.path().join(".local/state/kubectl-etcd/replace"));
+        let runs = runs.into_iter().flatten().flatten();
+        runs.filter_map(|run| fs::read_to_string(run.path().join("journal.jsonl")).ok())
+            .collect()
+    }
+
+    /// Suspends a replacement once it has begun `step`, calls `event`, and lets it run to its end.
+    /// Returns whether it succeeded.
+    pub fn interrupt(&self, arguments: &str, step: &str, event: impl FnOnce()) -> bool {
+        let count = || {
+            self.journals()
+                .matches(&format!(r#""step":"{step}""#))
+                .count()
+        };
+        let before = count();
+        let mut child = Leash::from(self.command(REPLACE, arguments).spawn().unwrap());
+        while count() == before {
+            assert_eq!(child.try_wait().unwrap(), None, "it ended before {step}");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        let pid = child.id().to_string();
+        Run::new("kill").args(["-STOP", &pid]).ok().unwrap();
+        event();
+        Run::new("kill").args(["-CONT", &pid]).ok().unwrap();
+        child.wait().unwrap().success()
+    }
+
+    /// Follows the advice, cuts the node's power at `step`, and resumes.
+    pub fn replace_with_power_cut(&self, node: usize, step: &str) {
+        let finished = self.interrupt(&self.advice(), step, || {
+            self.lab.power_cycle(node).unwrap();
+            if matches!(step, "remove" | "set-aside") {
+                self.assert_start_is_blocked(node);
+            }
+        });
+        if !finished {
+            self.replace("resume", 0, &[]);
+        }
+        println!("power cut at {step}: {:?} recovered", self.lab.style(node));
+    }
+
+    pub fn assert_start_is_blocked(&self, node: usize) {
+        let start = self.lab.shell(
+            node,
+            &format!("systemctl start {}", self.lab.style(node).unit()),
+        );
+        let error = start.unwrap_err().to_string();
+        assert!(error.contains("Assertion failed"), "{error}");
+    }
+
+    /// The name, owner, mode and content of everything in the node's `/etc`, except the file in
+    /// which an RKE2 or k3s server is given a missing `server` setting.
+    pub fn configuration(&self, node: usize) -> String {
+        self.shell(
+            node,
+            "find /etc ! -name config.yaml.d ! -name 99-kubectl-etcd.yaml ! -path '/etc/ssl/*' ! -type l \
+             -printf '%p %u %m\\n' -type f -exec sha256sum {} + | sort",
+        )
+    }
+
+    /// Runs `repair` while a client writes. Afterwards the node must be a new voter that has every
+    /// acknowledged write, with its configuration unchanged, also after a reboot.
+    pub fn assert_repairs(&self, node: usize, repair: impl FnOnce()) {
+        let (lab, other) = (&self.lab, (node + 1) % 3);
+        let (configuration, old_members) =
+            (self.configuration(node), lab.member_list(other).unwrap());
+        // Keys of an earlier round must not hide a lost write.
+        until("the deletion of old keys", PATIENCE, || {
+            lab.etcdctl(other)
+                .args(["del", "/writer/", "--prefix"])
+                .ok()
+                .map_err(|error| error.to_string())
+        })
+        .unwrap();
+        let urls = [lab.node(other).client_url()];
+        let writers =
+            Writers::start(&urls, &lab.client_files(), 1, Duration::from_millis(100)).unwrap();
+        repair();
+        let written = writers.stop();
+        assert_eq!(self.configuration(node), configuration);
+        assert_eq!(
+            self.shell(
+                node,
+                "find /var/lib -ignore_readdir_race -name '.kubectl-etcd*'"
+            ),
+            ""
+        );
+        self.assert_healthy();
+
+        lab.power_cycle(node).unwrap();
+        lab.wait_healthy().unwrap();
+        let members = lab.member_list(node).unwrap();
+        assert_eq!(
+            members.iter().filter(|member| !member.is_learner).count(),
+            3
+        );
+        let new = members
+            .iter()
+            .filter(|member| !old_members.contains(member));
+        assert_eq!(
+            new.flat_map(|member| &member.peer_urls).collect::<Vec<_>>(),
+            [&lab.node(node).peer_url()]
+        );
+        assert!(!written.acknowledged.is_empty());
+        assert_eq!(written.missing(lab.etcdctl(node)).unwrap(), [""; 0]);
+        let seeded = lab.etcdctl(node).args([
+            "get",
+            "/registry/",
+            "--prefix",
+            "--keys-only",
+            "--consistency=s",
+        ]);
+        assert_eq!(seeded.ok().unwrap().split_whitespace().count(), 128);
+        assert!(
+            !Run::new("grep")
+                .args(["-rqF", Style::TOKEN])
+                .arg(self.home.path())
+                .try_it()
+        );
+    }
+
+    /// Health has no warning, except about the test machine and the repairs just made.
+    pub fn assert_healthy(&self) {
+        until("a healthy report", PATIENCE, || {
+            let report = self.health();
+            let mut findings = report["findings"].as_array().unwrap().iter();
+            let is_expected = |finding: &Value| {
+                finding["severity"] == "info"
+                    || lab::OF_THE_MACHINE.iter().any(|id| finding["id"] == *id)
+            };
+            findings
+                .find(|finding| !is_expected(finding))
+                .map_or(Ok(()), |finding| Err(format!("{finding:#}")))
+        })
+        .unwrap();
+    }
+}
