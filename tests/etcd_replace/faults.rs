@@ -7,7 +7,7 @@ use lab::fault::Fault;
 use lab::{Image, LabSpec, Scenarios};
 
 use crate::stand::Stand;
-use crate::{aside_dir, begun_by_hand, cells, refusals};
+use crate::{advice, aside_dir, begun_by_hand, cells, refusals};
 
 const TARGET: usize = 1;
 
@@ -59,9 +59,9 @@ faults! {
     disk_full: "disk-full", [refusals::a_full_disk, aside_dir::the_data_of_a_full_disk_leaves_it];
     slow_disk: "disk-slow", [];
     nospace_alarm: "alarm-nospace", [];
-    diverged_data: "hash-mismatch", [repair];
+    diverged_data: "hash-mismatch", [advised_repair];
     cert_expired: "cert-expired", [refusals::a_certificate_that_has_expired];
-    cert_foreign: "cert-foreign", [];
+    cert_foreign: "cert-foreign", [advice::a_stopped_member_with_another_ca_is_refused];
     node_link_down: "member-unreachable", [];
     node_drop: "member-unreachable", [];
     process_paused: "process-paused", [refusals::a_paused_process];
@@ -112,13 +112,6 @@ fn advised_repair(stand: &Stand) {
     let advice = advice.unwrap_or_else(|| panic!("no replacement in {:#}", report["findings"]));
     let words: Vec<&str> = advice.iter().map(String::as_str).chain(["--yes"]).collect();
     let output = stand.plain(&words);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    stand.assert_whole();
-}
-
-/// For a fault where etcd-health leaves the decision to the user and advises only `plan`.
-fn repair(stand: &Stand) {
-    let output = stand.replace(&["node", &stand.name(TARGET), "--yes"]);
     assert_eq!(output.code, Some(0), "{output:?}");
     stand.assert_whole();
 }

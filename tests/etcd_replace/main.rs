@@ -5,6 +5,7 @@
 // Some tests print figures.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod advice;
 mod aside_dir;
 mod begun_by_hand;
 mod cells;
@@ -13,7 +14,6 @@ mod crash;
 mod crash_calls;
 mod crash_etcd;
 mod crash_journal;
-mod cures;
 mod etcd_proxy;
 mod faults;
 mod incident;
