@@ -32,7 +32,7 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Foun
         .collect();
     if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
         matching.extend(members.iter().filter(|member| {
-            let own = target_of(member, member.process.as_ref()).name;
+            let own = Target::of(member.listed.as_ref(), member.process.as_ref()).name;
             distribution.is_same_node(&own, name) || distribution.is_same_node(name, &own)
         }));
     }
@@ -67,7 +67,7 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Foun
     };
     let process = process_of(member, observation).cloned();
     Ok(Found {
-        target: target_of(member, process.as_ref()),
+        target: Target::of(member.listed.as_ref(), process.as_ref()),
         process,
     })
 }
@@ -134,50 +134,11 @@ pub fn complete(target: &mut Target, config: &EtcdConfig) {
             .clone_into(&mut target.name);
     }
     if target.peer_urls.is_empty() {
-        target.peer_urls = urls(config, "initial-advertise-peer-urls");
+        target.peer_urls = config.urls("initial-advertise-peer-urls");
     }
     if target.client_urls.is_empty() {
-        target.client_urls = urls(config, "advertise-client-urls");
+        target.client_urls = config.urls("advertise-client-urls");
     }
-}
-
-fn target_of(member: &MemberObservation, process: Option<&ProcessObservation>) -> Target {
-    let listed = member.listed.clone().unwrap_or_default();
-    let Some(process) = process else {
-        return Target {
-            name: listed.name,
-            peer_urls: listed.peer_urls,
-            client_urls: listed.client_urls,
-        };
-    };
-    let config = &process.config;
-    let peer_urls = urls(config, "initial-advertise-peer-urls");
-    let client_urls = urls(config, "advertise-client-urls");
-    Target {
-        name: config
-            .get("name")
-            .map_or_else(|| listed.name.clone(), str::to_owned),
-        peer_urls: if peer_urls.is_empty() {
-            listed.peer_urls
-        } else {
-            peer_urls
-        },
-        client_urls: if client_urls.is_empty() {
-            listed.client_urls
-        } else {
-            client_urls
-        },
-    }
-}
-
-/// A comma-separated setting.
-pub fn urls(config: &EtcdConfig, flag: &str) -> Vec<String> {
-    let list = config.get(flag).unwrap_or_default();
-    list.split(',')
-        .map(str::trim)
-        .filter(|url| !url.is_empty())
-        .map(str::to_owned)
-        .collect()
 }
 
 fn is_meant(member: &MemberObservation, observation: &Observation, name: &str) -> bool {
@@ -196,8 +157,8 @@ fn is_meant(member: &MemberObservation, observation: &Observation, name: &str) -
         }
         let config = &process.config;
         let all = [
-            urls(config, "initial-advertise-peer-urls"),
-            urls(config, "advertise-client-urls"),
+            config.urls("initial-advertise-peer-urls"),
+            config.urls("advertise-client-urls"),
         ];
         if all.iter().flatten().any(|url| is_address(url, name)) {
             return true;
@@ -231,7 +192,7 @@ fn is_address(url: &str, name: &str) -> bool {
 }
 
 fn own_peer_urls(process: &ProcessObservation) -> Vec<String> {
-    urls(&process.config, "initial-advertise-peer-urls")
+    process.config.urls("initial-advertise-peer-urls")
 }
 
 fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {

@@ -72,7 +72,7 @@ impl ServiceManager {
             .map(|etcd| etcd.config)
             .filter(|config| config.get("config-file").is_none());
         let mut problems = Vec::from_iter(checks::check(&service, running.as_ref()).err());
-        let advertised = crate::target::urls(&service.config, "initial-advertise-peer-urls");
+        let advertised = service.config.urls("initial-advertise-peer-urls");
         if self.rancher.is_none() && !self.peer_urls.iter().all(|url| advertised.contains(url)) {
             problems.push(UnitError::new(
                 "initial-advertise-peer-urls",

@@ -6,7 +6,7 @@ use diagnosis::model::{
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// Whole numbers as etcdctl writes them: bare up to 3.6 (ids above 2^53 among them, which must not
+/// Whole numbers as etcdctl writes them: bare decimals (ids above 2^53 among them, which must not
 /// pass through a float), quoted where protobuf's own JSON is used. Absent is zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Whole(i128);
