@@ -9,6 +9,7 @@ use std::rc::Rc;
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::etcd::{EtcdClient, EtcdError};
+pub use containers::docker::recreate::stamp;
 use diagnosis::model::{ListedMember, MemberId, Refusal, RefusalId};
 use diagnosis::view::{followed_leader, labels};
 use jiff::Timestamp;
@@ -31,11 +32,6 @@ const PASSING: u32 = 15;
 const REMOVAL: u32 = 15;
 /// How many seconds it may take until a lost quorum shows, which a step has just failed by.
 const SHOWS: u32 = 5;
-
-/// `20261122T101530Z`: sorts by time and is fit for file and container names.
-pub fn stamp(at: Timestamp) -> String {
-    at.strftime("%Y%m%dT%H%M%SZ").to_string()
-}
 
 /// A wish to stop, shared with whoever listens for Ctrl-C.
 #[derive(Clone, Debug, Default)]

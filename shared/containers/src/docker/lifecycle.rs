@@ -188,16 +188,4 @@ impl Engine {
         let path = format!("/networks/{}/connect", segment(network));
         self.post_json(&path, &body).await.map(drop)
     }
-
-    /// Disconnects a container from a network; `force` also where it is not running.
-    pub async fn disconnect_network(
-        &self,
-        network: &str,
-        container: &str,
-        force: bool,
-    ) -> Result<(), EngineError> {
-        let body = json!({ "Container": container, "Force": force });
-        let path = format!("/networks/{}/disconnect", segment(network));
-        self.post_json(&path, &body).await.map(drop)
-    }
 }

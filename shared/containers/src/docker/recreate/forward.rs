@@ -6,14 +6,15 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::names::{AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, stamp};
-use super::plan::{dormant, restarts};
+use super::operations::{create, restarts};
+use super::plan::dormant;
 use super::put_back::{bring_back_lost, put_back};
 use super::recover::sweep;
 use super::retry::{is_passing, patiently};
 use super::watch::comes_up;
 use super::{Plan, RecreateError, Stop};
 use crate::docker::{Created, Engine, EngineError};
-use crate::inspect::{Request, differing_fields};
+use crate::inspect::differing_fields;
 
 /// A container that was made anew.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -359,50 +360,6 @@ async fn finish(
         old: None,
         warnings,
     })
-}
-
-/// Creates a container with all its networks.
-pub(super) async fn create(
-    engine: &Engine,
-    name: &str,
-    request: &Request,
-    all_networks: bool,
-) -> Result<Created, EngineError> {
-    let created = engine
-        .create_container_for(
-            request.platform.as_deref(),
-            Some(name),
-            &request.body(all_networks),
-        )
-        .await?;
-    if !all_networks {
-        connect_missing(engine, &created.id, request).await?;
-    }
-    Ok(created)
-}
-
-/// Connects a container to the networks of its request that it is not in yet: an engine below API
-/// 1.44 takes one when it is made, and a run may end before it has the others.
-pub(super) async fn connect_missing(
-    engine: &Engine,
-    container: &str,
-    request: &Request,
-) -> Result<(), EngineError> {
-    if request.endpoints.len() < 2 {
-        return Ok(());
-    }
-    let found = engine.inspect_container(container).await?;
-    let networks = found.pointer("/NetworkSettings/Networks");
-    for endpoint in request.endpoints.iter().skip(1) {
-        if networks.is_some_and(|there| there.get(&endpoint.network).is_some()) {
-            continue;
-        }
-        let settings = Value::Object(endpoint.settings.clone());
-        engine
-            .connect_network(&endpoint.network, container, &settings)
-            .await?;
-    }
-    Ok(())
 }
 
 /// Removes a container that was created in vain, as far as it is there.

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::operations::restart_policy;
 use crate::docker::EngineError;
 
 /// What a container has done so far, by its inspect data.
@@ -39,11 +40,7 @@ pub(super) fn id_of(container: &Value) -> &str {
 
 /// Whether a container has this restart policy; none is "no".
 pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool {
-    let own = container.pointer("/HostConfig/RestartPolicy");
-    let name = own.and_then(|own| own.get("Name")).and_then(Value::as_str);
-    let count = own.and_then(|own| own.get("MaximumRetryCount"));
-    let name = name.filter(|name| !name.is_empty()).unwrap_or("no");
-    name == policy && count.and_then(Value::as_i64).unwrap_or_default() == retries
+    restart_policy(container) == (policy, retries)
 }
 
 /// An answer about something that may be gone.

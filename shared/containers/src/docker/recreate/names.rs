@@ -127,17 +127,19 @@ pub fn time_of(stamp: &str) -> Option<Timestamp> {
     Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
 }
 
+/// Whether the text has the form of a [`stamp`].
+pub fn is_stamp(text: &str) -> bool {
+    text.len() == 16
+        && text.chars().enumerate().all(|(at, c)| match at {
+            8 => c == 'T',
+            15 => c == 'Z',
+            _ => c.is_ascii_digit(),
+        })
+}
+
 fn split(text: &str, word: &str) -> Option<(String, String)> {
     let (name, time) = text.rsplit_once(word)?;
-    let digits = |part: Option<&str>, length: usize| {
-        part.is_some_and(|part| part.len() == length && part.bytes().all(|b| b.is_ascii_digit()))
-    };
-    let sound = time.len() == 16
-        && digits(time.get(..8), 8)
-        && time.get(8..9) == Some("T")
-        && digits(time.get(9..15), 6)
-        && time.ends_with('Z');
-    (sound && !name.is_empty()).then(|| (name.to_owned(), time.to_owned()))
+    (is_stamp(time) && !name.is_empty()).then(|| (name.to_owned(), time.to_owned()))
 }
 
 fn is_hex(text: &str, length: usize) -> bool {

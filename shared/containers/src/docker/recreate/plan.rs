@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::RecreateError;
+use super::operations::restart_policy;
 use crate::inspect::{Request, Source, typed_command};
 
 /// What is left of a container with `--rm` when it has stopped.
@@ -74,13 +75,7 @@ impl Plan {
                 name,
             });
         }
-        let retries = old
-            .container
-            .pointer("/HostConfig/RestartPolicy/MaximumRetryCount");
-        let policy = match text("/HostConfig/RestartPolicy/Name").as_str() {
-            "" => "no".to_owned(),
-            policy => policy.to_owned(),
-        };
+        let (policy, retries) = restart_policy(&old.container);
         let up = flag("/State/Running") || flag("/State/Restarting");
         let vanishing = (flag("/HostConfig/AutoRemove") && up).then(|| {
             let mut request = Request::from_source(old);
@@ -95,7 +90,7 @@ impl Plan {
             vanishing,
             up,
             start: up,
-            policy: (policy, retries.and_then(Value::as_i64).unwrap_or_default()),
+            policy: (policy.to_owned(), retries),
             all_networks: old.engine.speaks(1, 44),
             podman: old.engine.podman,
             fresh_volumes: false,
@@ -129,11 +124,6 @@ pub(super) fn dormant(request: &Request) -> Request {
         .host_config
         .insert("RestartPolicy".to_owned(), policy);
     request
-}
-
-/// Whether a restart policy has to be set at all.
-pub(super) fn restarts(policy: &str) -> bool {
-    !matches!(policy, "" | "no")
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::forward::{connect_missing, create};
-use super::life::{Life, has_policy, id_of, if_there, life};
+use super::life::{Life, id_of, if_there, life};
 use super::names::{AUTO_REMOVE, InFlight, in_flight_name};
+use super::operations::{connect_missing, create, ensure_restart_policy};
 use super::retry::{is_passing, patiently};
 use super::{Plan, RecreateError};
 use crate::docker::{ApiVersion, Engine, EngineError};
@@ -59,11 +59,7 @@ async fn take_back(engine: &Engine, old: &InFlight) -> Result<String, EngineErro
     };
     // Before the rename: the name alone knows the policy. Only where it was changed: podman 4 has no
     // such call.
-    if !has_policy(&found, &old.policy, old.retries) {
-        engine
-            .set_restart_policy(&in_flight, &old.policy, old.retries)
-            .await?;
-    }
+    ensure_restart_policy(engine, &found, (&old.policy, old.retries)).await?;
     engine.rename_container(&in_flight, &old.name).await?;
     Ok(id_of(&found).to_owned())
 }

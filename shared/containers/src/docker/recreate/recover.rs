@@ -11,7 +11,7 @@ use super::names::{
     AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, parse_in_flight, parse_next,
     time_of,
 };
-use super::plan::restarts;
+use super::operations::{ensure_restart_policy, restarts};
 use super::put_back::put_back;
 use super::retry::patiently;
 use crate::docker::{Engine, EngineError, ListFilter};
@@ -238,9 +238,7 @@ async fn go_forward(engine: &Engine, old: &InFlight) -> Result<(), EngineError> 
     let Some(aside) = if_there(engine.inspect_container(&in_flight).await)? else {
         return Ok(());
     };
-    if !has_policy(&aside, "no", 0) {
-        engine.set_restart_policy(&in_flight, "no", 0).await?;
-    }
+    ensure_restart_policy(engine, &aside, ("no", 0)).await?;
     let kept = kept_name(&old.name, &old.time);
     engine.rename_container(&in_flight, &kept).await
 }

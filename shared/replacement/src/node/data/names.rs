@@ -2,6 +2,8 @@
 
 //! Names of what the tool writes and keeps beside a member's data.
 
+pub use containers::docker::recreate::is_stamp;
+
 /// File name of the lock beside the data.
 pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 
@@ -41,16 +43,6 @@ pub fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
 /// Whether `name` (a file name) is `base` set aside.
 pub fn is_aside(name: &str, base: &str) -> bool {
     stamp_of(name, base).is_some()
-}
-
-/// `20261122T101530Z`.
-pub fn is_stamp(text: &str) -> bool {
-    text.len() == 16
-        && text.chars().enumerate().all(|(at, c)| match at {
-            8 => c == 'T',
-            15 => c == 'Z',
-            _ => c.is_ascii_digit(),
-        })
 }
 
 #[cfg(test)]

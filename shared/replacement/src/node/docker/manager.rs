@@ -6,6 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
 use cluster::machine::Machine;
+use containers::docker::recreate::{
+    connect_missing, create, ensure_restart_policy, restart_policy, restarts,
+};
 use containers::docker::{EngineError, ListFilter};
 use containers::inspect::Source;
 use diagnosis::model::ProcessState;
@@ -194,17 +197,19 @@ impl MemberManager for DockerNode {
         // Before anything is touched: what it needs may not be there.
         let source = self.source_of(template).await?;
         let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
-        let body = request.body(source.engine.speaks(1, 44));
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = crate::run::stamp(Timestamp::now());
             let kept = names::kept_anew(&self.container, stamp, &found.all_kept, &now);
             self.engine.rename_container(id, &kept).await?;
         }
-        let created = self
-            .engine
-            .create_container_for(request.platform.as_deref(), Some(&self.container), &body)
-            .await;
+        let created = create(
+            &self.engine,
+            &self.container,
+            &request,
+            source.engine.speaks(1, 44),
+        )
+        .await;
         self.forget();
         match created {
             Ok(_) => Ok(()),
@@ -218,10 +223,19 @@ impl MemberManager for DockerNode {
         let current = found
             .current
             .ok_or_else(|| self.unexpected("the container is gone"))?;
-        self.connect_further_networks(saved, &current).await?;
         let id = current["Id"].as_str().unwrap_or_default();
+        // An interrupted run may have created the container without connecting all its networks.
+        let old = Source {
+            container: saved.definition.clone(),
+            ..Source::default()
+        };
+        if saved.id.as_deref() != Some(id)
+            && let Ok(request) = definition::request_unchanged(&old)
+        {
+            connect_missing(&self.engine, id, &request).await?;
+        }
         let wanted = (&*saved.restart_policy, saved.restart_maximum);
-        self.restart_as(&current, wanted).await?;
+        ensure_restart_policy(&self.engine, &current, wanted).await?;
         self.forget();
         Ok(self.engine.start_container(id).await?)
     }
@@ -253,8 +267,10 @@ impl MemberManager for DockerNode {
         } else {
             // As it was found, which is not as it was long before: a rollback may have disarmed it.
             let current = self.engine.inspect_container(id).await?;
-            self.restart_as(&current, policy_of(&saved.definition))
-                .await
+            Ok(
+                ensure_restart_policy(&self.engine, &current, restart_policy(&saved.definition))
+                    .await?,
+            )
         }
     }
 
@@ -355,7 +371,7 @@ impl DockerNode {
     async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
         if let Some(current) = &template.containers.current {
             let id = template.current_id().unwrap_or_default();
-            let comes_back = !is_kept_down(policy_of(current).0);
+            let comes_back = restarts(restart_policy(current).0);
             if comes_back {
                 // An engine declines this for a container between two lives (moby: "cannot update a
                 // stopped container"); after the stop it must work.
@@ -414,19 +430,6 @@ impl DockerNode {
         }
         Ok(())
     }
-
-    /// Sets how a container is restarted, where it is not so already.
-    async fn restart_as(&self, current: &Value, wanted: (&str, i64)) -> Result<(), NodeError> {
-        let (policy, maximum) = wanted;
-        if policy_of(current) == wanted
-            || is_kept_down(policy) && is_kept_down(policy_of(current).0)
-        {
-            return Ok(());
-        }
-        let policy = if policy.is_empty() { "no" } else { policy };
-        let id = current["Id"].as_str().unwrap_or_default();
-        Ok(self.engine.set_restart_policy(id, policy, maximum).await?)
-    }
 }
 
 /// Whether a stop that an earlier life asked for may be under way: it is up, and kept from starting by
@@ -435,19 +438,8 @@ fn may_be_stopping(current: &Value, saved: &Saved) -> bool {
     // A paused one goes on before it is stopped.
     current["State"]["Running"].as_bool() == Some(true)
         && current["State"]["Paused"].as_bool() != Some(true)
-        && is_kept_down(policy_of(current).0)
-        && !is_kept_down(&saved.restart_policy)
-}
-
-/// A container's restart policy, and how many times at most.
-fn policy_of(inspect: &Value) -> (&str, i64) {
-    let policy = &inspect["HostConfig"]["RestartPolicy"];
-    let maximum = policy["MaximumRetryCount"].as_i64().unwrap_or(0);
-    (policy["Name"].as_str().unwrap_or_default(), maximum)
-}
-
-fn is_kept_down(policy: &str) -> bool {
-    matches!(policy, "" | "no")
+        && !restarts(restart_policy(current).0)
+        && restarts(&saved.restart_policy)
 }
 
 #[cfg(test)]

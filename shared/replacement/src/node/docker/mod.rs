@@ -9,7 +9,6 @@ mod look;
 mod manager;
 mod mounts;
 mod names;
-mod networks;
 mod node;
 mod script;
 mod settings_file;

@@ -2,14 +2,10 @@
 
 //! Names of the containers that the tool makes or keeps.
 
-use crate::node::data::names::is_stamp;
+pub use containers::docker::recreate::kept_name as kept;
+use containers::docker::recreate::parse_kept;
 
-/// The name under which the old container is kept.
-pub fn kept(container: &str, stamp: &str) -> String {
-    format!("{container}-before-{stamp}")
-}
-
-/// The same where an interrupted run may have kept an earlier one under it already: `all_kept` are the names that
+/// The name for the old container. An interrupted run may have used the usual one: `all_kept` are the names that
 /// are taken.
 pub fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
     let name = kept(container, stamp);
@@ -26,10 +22,9 @@ pub fn is_kept(name: &str, container: &str) -> bool {
 
 /// The name that a kept container had; any other name as it is.
 pub fn base(name: &str) -> &str {
-    match name.rsplit_once("-before-") {
-        Some((base, stamp)) if is_stamp(stamp) => base,
-        _ => name,
-    }
+    parse_kept(name)
+        .and_then(|(base, _)| name.get(..base.len()))
+        .unwrap_or(name)
 }
 
 #[cfg(test)]

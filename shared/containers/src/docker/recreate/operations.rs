@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The operations of a re-creation, shared by `docker-inspect-run` and `kubectl etcd-replace`.
+
+use serde_json::Value;
+
+use crate::docker::{Created, Engine, EngineError};
+use crate::inspect::{Endpoint, Request};
+
+/// A container's restart policy and its maximum retry count. An empty policy means `no`.
+pub fn restart_policy(container: &Value) -> (&str, i64) {
+    let policy = &container["HostConfig"]["RestartPolicy"];
+    let name = policy["Name"].as_str().filter(|name| restarts(name));
+    (
+        name.unwrap_or("no"),
+        policy["MaximumRetryCount"].as_i64().unwrap_or(0),
+    )
+}
+
+/// Whether the engine may start a container with this policy by itself.
+pub fn restarts(policy: &str) -> bool {
+    !matches!(policy, "" | "no")
+}
+
+/// Sets the restart policy only if it differs, because podman 4 cannot set it at all.
+pub async fn ensure_restart_policy(
+    engine: &Engine,
+    container: &Value,
+    (policy, retries): (&str, i64),
+) -> Result<(), EngineError> {
+    let current = restart_policy(container);
+    if current == (policy, retries) || !(restarts(policy) || restarts(current.0)) {
+        return Ok(());
+    }
+    let policy = if restarts(policy) { policy } else { "no" };
+    let id = container["Id"].as_str().unwrap_or_default();
+    engine.set_restart_policy(id, policy, retries).await
+}
+
+/// Creates a container with all its networks.
+pub async fn create(
+    engine: &Engine,
+    name: &str,
+    request: &Request,
+    all_networks: bool,
+) -> Result<Created, EngineError> {
+    let created = engine
+        .create_container_for(
+            request.platform.as_deref(),
+            Some(name),
+            &request.body(all_networks),
+        )
+        .await?;
+    if !all_networks {
+        connect_missing(engine, &created.id, request).await?;
+    }
+    Ok(created)
+}
+
+/// Connects a container to the networks of its request that it is not in yet: an engine below API
+/// 1.44 takes one when it is made, and a run may end before it has the others.
+pub async fn connect_missing(
+    engine: &Engine,
+    container: &str,
+    request: &Request,
+) -> Result<(), EngineError> {
+    if request.endpoints.len() < 2 {
+        return Ok(());
+    }
+    let found = engine.inspect_container(container).await?;
+    for endpoint in missing(request, &found) {
+        let settings = Value::Object(endpoint.settings.clone());
+        engine
+            .connect_network(&endpoint.network, container, &settings)
+            .await?;
+    }
+    Ok(())
+}
+
+/// The networks beyond the first that `current` is not connected to.
+fn missing<'a>(request: &'a Request, current: &Value) -> Vec<&'a Endpoint> {
+    let connected = |endpoint: &Endpoint| {
+        let networks = current["NetworkSettings"]["Networks"].as_object();
+        networks.into_iter().flatten().any(|(name, settings)| {
+            *name == endpoint.network
+                || (!endpoint.network_id.is_empty()
+                    && settings["NetworkID"].as_str() == Some(endpoint.network_id.as_str()))
+        })
+    };
+    let further = request.endpoints.iter().skip(1);
+    further.filter(|endpoint| !connected(endpoint)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::inspect::Source;
+
+    #[test]
+    fn only_what_is_not_connected_yet_is_missing() {
+        let old = Source {
+            container: json!({
+                "Id": "0123456789abcdef", "Config": {}, "HostConfig": { "NetworkMode": "a" },
+                "NetworkSettings": { "Networks": {
+                    "b": { "NetworkID": "2", "IPAMConfig": { "IPv4Address": "10.0.0.2" } },
+                    "a": { "NetworkID": "1" },
+                    "c": { "NetworkID": "3" },
+                } }
+            }),
+            ..Source::default()
+        };
+        let old = Request::from_source(&old);
+        let with = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
+        let names = |current: &Value| -> Vec<String> {
+            let list = missing(&old, current);
+            list.iter()
+                .map(|endpoint| endpoint.network.clone())
+                .collect()
+        };
+        assert_eq!(names(&with(json!({ "a": {} }))), ["b", "c"]);
+        assert_eq!(names(&with(json!({ "a": {}, "c": {} }))), ["b"]);
+        // Not connected to the first one, as its network mode says: that is not ours to mend.
+        assert_eq!(names(&with(json!({ "b": {}, "c": {} }))), [""; 0]);
+        assert_eq!(
+            names(&with(json!({ "x": { "NetworkID": "2" }, "c": {} }))),
+            [""; 0]
+        );
+    }
+}
