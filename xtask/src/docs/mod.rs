@@ -5,6 +5,8 @@
 mod catalogue;
 mod command;
 mod completions;
+#[cfg(test)]
+mod links;
 mod man;
 mod page;
 mod pages;
