@@ -93,8 +93,10 @@ fn defragment(
             "Wait until every member is healthy, then compact and defragment one at a time.",
         );
     }
-    finding
-        .with_commands(is_worth_it.then(|| view.commands().etcdctl_command(member.seen, "defrag")))
+    finding.with_commands(is_worth_it.then(|| {
+        view.commands()
+            .etcdctl_command(member.seen, "--command-timeout=10m defrag")
+    }))
 }
 
 /// Whether a defragmentation, for which the member stands still, would win anything; before 3.4 that is

@@ -426,7 +426,7 @@ fn etcdctl_commands_carry_the_flags_that_etcdctl_knows() {
         findings(observation)[0].remedy.commands,
         [
             "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 ETCDCTL_CACERT=/pki/ca.pem \
-             ETCDCTL_CERT=/pki/cert.pem ETCDCTL_KEY=/pki/key.pem etcdctl defrag"
+             ETCDCTL_CERT=/pki/cert.pem ETCDCTL_KEY=/pki/key.pem etcdctl --command-timeout=10m defrag"
         ]
     );
 }

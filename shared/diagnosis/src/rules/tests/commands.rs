@@ -78,7 +78,7 @@ fn kubectl_speaks_to_the_cluster_in_use() {
         commands(observation.clone()),
         [format!(
             "{OF_KUBE} exec --namespace kube-system etcd-n2 -- etcdctl --cacert=/pki/ca.crt \
-             --cert=/pki/server.crt --key=/pki/server.key defrag"
+             --cert=/pki/server.crt --key=/pki/server.key --command-timeout=10m defrag"
         )]
     );
     let member = at(&mut observation, 2);
@@ -97,7 +97,9 @@ fn a_docker_context_is_named_for_it_has_the_certificates() {
     large_and_empty(at(&mut observation, 2));
     assert_eq!(
         commands(observation),
-        ["docker --context prod exec --env ETCDCTL_API=3 etcd etcdctl defrag"]
+        [
+            "docker --context prod exec --env ETCDCTL_API=3 etcd etcdctl --command-timeout=10m defrag"
+        ]
     );
 }
 
