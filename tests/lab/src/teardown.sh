@@ -75,7 +75,13 @@ main() {
     done
     losetup -n -O NAME,BACK-FILE 2>/dev/null | while read -r device file; do
         case $file in
-        "$lab"/*) losetup -d "$device" ;;
+        "$lab"/*)
+            # Under cgroup v1, the limit of a slow disk would apply to the device's next user.
+            for limit in /sys/fs/cgroup/blkio/blkio.throttle.write_*_device; do
+                [ -w "$limit" ] && echo "$(cat "/sys/block/${device##*/}/dev") 0" >"$limit"
+            done
+            losetup -d "$device"
+            ;;
         esac
     done
     for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*; do

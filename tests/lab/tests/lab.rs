@@ -123,10 +123,16 @@ fn an_engine_comes_back_with_its_containers() {
 
 #[test]
 fn two_labs_live_side_by_side_and_leave_nothing() {
-    let spec = |name: &str| LabSpec::named(name).members(1).without_api();
+    // Other tests take the lowest free network, and would reuse a bridge name that is checked below.
+    let network = 128 + 2 * u8::try_from(std::process::id() % 60).unwrap();
+    let spec = |name: &str, network| LabSpec {
+        network: Some(network),
+        nodes: 1,
+        ..LabSpec::named(name).members(1).without_api()
+    };
     let (first, second) = std::thread::scope(|scope| {
-        let first = scope.spawn(|| Lab::temporary(spec("left")).unwrap());
-        let second = scope.spawn(|| Lab::temporary(spec("right")).unwrap());
+        let first = scope.spawn(|| Lab::temporary(spec("left", network)).unwrap());
+        let second = scope.spawn(|| Lab::temporary(spec("right", network + 1)).unwrap());
         (first.join().unwrap(), second.join().unwrap())
     });
     assert_ne!(first.node(0).address, second.node(0).address);
