@@ -8,8 +8,7 @@ use std::process::{Command, Stdio};
 use lab::{LabSpec, Leash, PATIENCE, Run, until};
 
 use crate::operator::{NO_LOSS, etcdutl, step};
-use crate::outage::Outage;
-use crate::writers::{Keys, missing};
+use crate::outage::{Keys, Outage, missing};
 
 const ALL: &[usize] = &[0, 1, 2];
 

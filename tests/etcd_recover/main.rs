@@ -10,8 +10,8 @@
 mod crashes;
 mod operator;
 mod outage;
+mod platforms;
 mod scenarios;
-mod writers;
 
 use lab::Scenarios;
 
@@ -27,6 +27,9 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("lost-midway", false, scenarios::machine_lost_midway),
     ("ssh", false, scenarios::over_ssh),
     ("rehearsal", false, scenarios::rehearsal),
+    ("systemd", false, platforms::systemd),
+    ("k3s", false, platforms::k3s_gets_its_own_command),
+    ("kubeadm", false, platforms::kubeadm),
     ("undo-swap", false, crashes::rollback_after_the_swap),
     ("kills", false, crashes::killed_at_every_step),
     ("rounds", false, crashes::rounds_beside_a_plain_restore),

@@ -2,13 +2,38 @@
 
 //! A cluster on Docker nodes, and the ways in which it loses its quorum.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use lab::{Lab, LabSpec, SharedLab};
+use lab::{Lab, LabSpec, PATIENCE, SharedLab, Writers, Written, until};
 
 use crate::operator::{Operator, corrupt};
-use crate::writers::{Keys, Writers, missing};
+
+pub type Keys = BTreeSet<String>;
+
+/// Clients that write without a pause, so that a crash always interrupts some writes.
+pub fn start_writers(urls: &[String], tls: &[PathBuf; 3]) -> Writers {
+    let writers = Writers::start(urls, tls, 6, Duration::ZERO).unwrap();
+    until("300 acknowledged writes", PATIENCE, || {
+        match writers.acknowledged() {
+            300.. => Ok(()),
+            count => Err(count.to_string()),
+        }
+    })
+    .unwrap();
+    writers
+}
+
+/// How many of the keys etcdctl does not find.
+pub fn missing(keys: &Keys, etcdctl: lab::Run) -> usize {
+    let written = Written {
+        acknowledged: keys.clone(),
+        ..Written::default()
+    };
+    written.missing(etcdctl).unwrap().len()
+}
 
 pub struct Outage {
     pub lab: SharedLab,
@@ -32,17 +57,13 @@ impl Outage {
         self.lab.node(node).member_name()
     }
 
-    pub fn writers(&self, nodes: &[usize], lanes: usize) -> Writers {
+    pub fn writers(&self, nodes: &[usize]) -> Writers {
         let lab = &self.lab;
         let urls: Vec<_> = nodes
             .iter()
             .map(|node| lab.node(*node).client_url())
             .collect();
-        Writers::start(
-            &urls,
-            &[lab.ca(), lab.client_cert(), lab.client_key()],
-            lanes,
-        )
+        start_writers(&urls, &[lab.ca(), lab.client_cert(), lab.client_key()])
     }
 
     /// Sends SIGKILL to all of these members at once.
@@ -59,9 +80,9 @@ impl Outage {
 
     /// Kills these members while clients write to them.
     pub fn crash(&self, nodes: &[usize]) -> Keys {
-        let writers = self.writers(nodes, 3);
+        let writers = self.writers(nodes);
         self.kill(nodes);
-        writers.stop()
+        writers.stop().acknowledged
     }
 
     pub fn corrupt(&self, nodes: &[usize]) {

@@ -7,15 +7,14 @@ use lab::{LabSpec, Output, PATIENCE, until};
 use serde_json::json;
 
 use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
-use crate::outage::Outage;
-use crate::writers::{Keys, missing};
+use crate::outage::{Keys, Outage, missing};
 
 /// The only sound database is that of an isolated leader, whose log is longer but stale.
 pub fn stale_leader() {
     let outage = Outage::new();
     let (lab, leader) = (&outage.lab, outage.lab.leader().unwrap());
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    let writers = outage.writers(&[leader], 200);
+    let writers = outage.writers(&[leader]);
     let iptables = || lab.node(leader).in_network(["iptables", "-w"]);
     // The leader keeps appending entries that never reach the others.
     let rule = [
@@ -37,7 +36,7 @@ pub fn stale_leader() {
             .try_it();
     }
     outage.kill(&[leader]);
-    let mut keys = writers.stop();
+    let mut keys = writers.stop().acknowledged;
     lab.wait_led(leader).unwrap();
     lab.etcdctl_on([lab.node(others[0])])
         .args(["put", "/writer/newer", "x"])
@@ -79,9 +78,9 @@ pub fn stale_leader() {
 
 /// Destroys the machines of `gone` while clients write to node 0, which therefore has every key.
 fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
-    let writers = outage.writers(&[0], 6);
+    let writers = outage.writers(&[0]);
     outage.kill(gone);
-    let keys = writers.stop();
+    let keys = writers.stop().acknowledged;
     outage.power_off(gone);
     until("the loss of the leader", PATIENCE, || {
         let status = outage
@@ -146,7 +145,7 @@ pub fn three_of_five_gone() {
 
 pub fn nospace_alarm() {
     let outage = Outage::new();
-    let keys = outage.writers(&[0, 1, 2], 3).stop();
+    let keys = outage.writers(&[0, 1, 2]).stop().acknowledged;
     outage
         .lab
         .break_(Fault::named("nospace-alarm").unwrap(), 2)
@@ -219,7 +218,7 @@ pub fn single_member() {
 
 pub fn authentication() {
     let outage = Outage::new();
-    let keys = outage.writers(&[0], 3).stop();
+    let keys = outage.writers(&[0]).stop().acknowledged;
     let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
     for words in [
         "user add root:s3cret",

@@ -157,17 +157,13 @@ impl Member {
             wal_dir: view.data.wal_dir.clone(),
             ..Places::of(&view.settings, "/")
         };
-        if container.is_none() {
-            self.refusal = Some(
-                Refusal::new(
-                    RefusalId::CannotRecoverHere,
-                    format!("recovering {} is not supported", view.place),
-                    "follow the manual procedure",
-                )
-                .with(["kubectl etcd-health explain quorum-lost".to_owned()]),
-            );
-        }
-        if view.data.in_container_layer {
+        if view.joins_itself {
+            self.refusal = Some(Refusal::new(
+                RefusalId::NotOursToChange,
+                format!("{} manages its own etcd membership", view.place),
+                "use its `--cluster-reset` procedure",
+            ));
+        } else if view.data.in_container_layer {
             self.refusal = Some(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 format!("{} keeps its data inside the container", view.place),

@@ -95,6 +95,33 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_REPLACE_OUTAGES", "all")],
     },
     Entry {
+        name: "recover-cases",
+        what: "recovery with five members, one member, a learner, an alarm, authentication, ssh, systemd and in a rehearsal",
+        cargo: RECOVER,
+        env: &[(
+            "ETCD_RECOVER_SCENARIOS",
+            "nospace,three-of-five,learner,single,auth,lost,ssh,rehearsal,systemd,k3s",
+        )],
+    },
+    Entry {
+        name: "recover-kubeadm",
+        what: "recovery of a kubeadm cluster over ssh, with an open watch",
+        cargo: RECOVER,
+        env: &[("ETCD_RECOVER_SCENARIOS", "kubeadm")],
+    },
+    Entry {
+        name: "recover-kills",
+        what: "a recovery killed at every step and resumed, and one rolled back after the swap",
+        cargo: RECOVER,
+        env: &[("ETCD_RECOVER_SCENARIOS", "kills,undo-swap")],
+    },
+    Entry {
+        name: "recover-rounds",
+        what: "50 crashes with two corrupt databases, recovered beside a plain restore of the same files",
+        cargo: RECOVER,
+        env: &[("ETCD_RECOVER_SCENARIOS", "rounds")],
+    },
+    Entry {
         name: "faults-3.5",
         what: "the diagnosis of every fault on etcd 3.5.16",
         cargo: &[
@@ -173,5 +200,17 @@ const KUBEADM: &[&str] = &[
     "etcd_kubeadm",
     "--",
     "an_interrupted_replacement",
+    "--nocapture",
+];
+
+const RECOVER: &[&str] = &[
+    "test",
+    "--workspace",
+    "--features=lab",
+    "--test",
+    "etcd_recover",
+    "--",
+    "--exact",
+    "scenarios",
     "--nocapture",
 ];

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Members that systemd or a kubelet manages, over ssh.
+
+use std::fs;
+
+use lab::fault::Fault;
+use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, until};
+
+use crate::operator::{NO_LOSS, Operator, etcdutl, step};
+use crate::outage::{missing, start_writers};
+
+fn operator(lab: &ServiceLab) -> Operator {
+    let ssh = lab.search_path().split(':').next().unwrap().into();
+    Operator::new(vec![format!("--ssh=ubuntu@{}", lab.node(0).address)], ssh)
+}
+
+/// The first member runs as the user `etcd`, the second beside an events cluster, and the third
+/// has a separate WAL directory.
+pub fn systemd() {
+    let lab = ServiceLab::up(
+        "recover-units",
+        &[Style::Debian, Style::Kubespray, Style::ConfigFile],
+    )
+    .unwrap();
+    let user = operator(&lab);
+    let writers = start_writers(&[lab.node(0).client_url()], &lab.client_files());
+    for node in [1, 2] {
+        lab.corrupt(node).unwrap();
+    }
+    let keys = writers.stop().acknowledged;
+    let recover = ["recover", "--yes", &etcdutl()];
+    user.kill_at(&recover, &step("choose", false));
+    user.expect(&["rollback", "--yes"], 0, "rolled back");
+    user.kill_at(&recover, &step("replay", false));
+    lab.power_cycle(0).unwrap();
+    assert!(
+        lab.shell(0, "systemctl show -p MainPID etcd")
+            .unwrap()
+            .contains("=0")
+    );
+    user.kill_at(&["resume"], &step("join", false));
+    user.expect(&["resume"], 0, NO_LOSS);
+
+    lab.power_cycle(0).unwrap();
+    lab.wait_healthy().unwrap();
+    assert_eq!(lab.member_list(0).unwrap().len(), 3);
+    for node in 0..3 {
+        assert_eq!(missing(&keys, lab.etcdctl(node)), 0);
+        assert_eq!(
+            lab.shell(
+                node,
+                "find /etc /var/lib -ignore_readdir_race -name '*kubectl-etcd*'"
+            )
+            .unwrap(),
+            ""
+        );
+    }
+}
+
+/// The lab's k3s is a stand-in that runs a real etcd.
+pub fn k3s_gets_its_own_command() {
+    let lab = ServiceLab::up("recover-k3s", &[Style::K3s; 3]).unwrap();
+    for node in [0, 1] {
+        lab.corrupt(node).unwrap();
+    }
+    let user = operator(&lab);
+    let output = user.expect(&["recover", "--yes"], 3, "k3s server --cluster-reset");
+    let intact = output
+        .stdout
+        .lines()
+        .find(|line| line.ends_with("intact"))
+        .unwrap();
+    let name = intact.split(' ').next().unwrap();
+    assert!(
+        name.starts_with(&lab.node(2).name)
+            && output
+                .stderr
+                .contains(&format!("{name} is the most advanced"))
+    );
+    assert_eq!(user.run_directory(), None);
+}
+
+pub fn kubeadm() {
+    let lab = Lab::shared(LabSpec::kubeadm("recover")).unwrap();
+    let user = Operator::new(
+        vec![format!("--ssh=ubuntu@{}", lab.node(0).address)],
+        lab.ssh().wrapper_folder,
+    );
+    let kubectl = |node: usize, words: &str| {
+        until(words, 3 * PATIENCE, || {
+            let kubectl = lab
+                .kubectl()
+                .unwrap()
+                .arg("--kubeconfig")
+                .arg(lab.kubeconfig_of(node).unwrap());
+            kubectl
+                .args(words.split(' '))
+                .ok()
+                .map_err(|error| error.to_string())
+        })
+        .unwrap()
+    };
+    kubectl(0, "create configmap before");
+    let events = user.home.path().join("events");
+    let mut watch = user.program(lab::setup::kubectl().unwrap());
+    watch
+        .args(["get", "configmaps", "--watch", "--kubeconfig"])
+        .arg(lab.kubeconfig_of(0).unwrap());
+    let mut watch = Leash::from(
+        watch
+            .stdout(fs::File::create(&events).unwrap())
+            .spawn()
+            .unwrap(),
+    );
+    let has_seen = |name| fs::read_to_string(&events).unwrap().contains(name);
+    until("the watch", PATIENCE, || {
+        has_seen("before").then_some(()).ok_or_else(String::new)
+    })
+    .unwrap();
+
+    let writers = start_writers(
+        &[lab.node(0).client_url()],
+        &[lab.ca(), lab.client_cert(), lab.client_key()],
+    );
+    for node in [1, 2] {
+        Fault::named("multiref")
+            .unwrap()
+            .apply(&lab, lab.node(node))
+            .unwrap();
+    }
+    let keys = writers.stop().acknowledged;
+    user.kill_at(&["recover", "--yes", &etcdutl()], &step("restore", false));
+    user.expect(&["resume"], 0, NO_LOSS);
+    lab.assert_consistent();
+    for node in lab.members() {
+        assert_eq!(missing(&keys, lab.etcdctl_on([node])), 0);
+        kubectl(node.index, "get configmap before");
+    }
+    kubectl(1, "create configmap after");
+    until("the end of the watch, or its next event", PATIENCE, || {
+        (has_seen("after") || watch.try_wait().unwrap().is_some())
+            .then_some(())
+            .ok_or_else(String::new)
+    })
+    .unwrap();
+}
