@@ -212,7 +212,11 @@ impl Recovery {
             context.saved = Some(saved);
             // Unlike the first step, this waits for the compaction that follows a restore.
             context.check_afresh().await?;
-            execute(context).await.map_err(|ended| ended.failure)
+            execute(context).await.map_err(|ended| ended.failure)?;
+            if let Some(Err(warning)) = &context.api_server {
+                context.printer.warning(warning);
+            }
+            Ok(())
         };
         session
             .with_context(self.printer, member.name(), StopFlag::default(), steps)

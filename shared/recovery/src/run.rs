@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use replacement::journal::{Event, Journal, Outcome, definition_in};
 use replacement::node::{NewStart, Saved};
 use replacement::node_view::RuntimeState;
-use replacement::run::stamp;
+use replacement::run::{StopFlag, stamp};
 use replacement::steps::StepFailure;
 use serde::Serialize;
 
@@ -261,6 +261,15 @@ impl Recovery {
     }
 
     async fn unlock(&mut self) -> Result<(), StepFailure> {
+        // Each join has already waited for its own node.
+        if let Some(node) = &self.first().node {
+            let progress = self
+                .printer
+                .progress("waiting for the first member's node", None);
+            if let Some(Err(warning)) = node.manager.wait_ready(&StopFlag::default()).await {
+                progress.suspend(|| self.printer.warning(&warning));
+            }
+        }
         for (_, node) in self
             .nodes()
             .filter(|(_, node)| node.is_locked_by(&self.holder.run))
