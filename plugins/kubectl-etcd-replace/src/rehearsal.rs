@@ -228,6 +228,8 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
 }
 
 async fn tear_down(stage: &Stage, folder: Folder, id: &str) -> Result<(), ShownError> {
+    // A helper container that is still running keeps its volume in use.
+    crate::interrupt::tidy_up(stage.printer).await;
     let removed = remove_all(&stage.engine, id).await?;
     folder.remove()?;
     if removed.count() > 0 {
