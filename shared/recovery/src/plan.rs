@@ -85,7 +85,12 @@ impl Recovery {
         self.check_space(source)?;
         self.check_login()?;
         let _progress = self.printer.progress("looking for etcd's binaries", None);
-        self.programs = Programs::find(self.first(), &self.record.choices).await?;
+        let mut urls = self
+            .members
+            .iter()
+            .flat_map(|member| &member.record.target.peer_urls);
+        let peers_use_tls = urls.all(|url| url.starts_with("https://"));
+        self.programs = Programs::find(self.first(), &self.record.choices, peers_use_tls).await?;
         Ok(())
     }
 

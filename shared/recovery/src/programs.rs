@@ -40,6 +40,8 @@ pub(crate) struct Programs {
 pub(crate) struct Program {
     path: String,
     binary: Vec<u8>,
+    /// Whether it gets a network namespace of its own. A container already has no network.
+    unshares_network: bool,
 }
 
 impl Program {
@@ -47,6 +49,7 @@ impl Program {
         Self {
             path: HELPER_INPUT.to_owned(),
             binary,
+            ..Self::default()
         }
     }
 
@@ -61,7 +64,7 @@ impl Program {
         })
     }
 
-    /// Runs it without a network and without etcd's environment variables. In a container, it
+    /// Runs it without etcd's environment variables. In a container, it
     /// always runs in `/`. Dropping the call kills it.
     pub async fn run(
         &self,
@@ -71,8 +74,11 @@ impl Program {
     ) -> io::Result<CommandOutput> {
         let mut command = vec!["exec"];
         if !workspace.is_container {
-            let script = r#"cd "$0" && exec unshare --net "$@""#;
+            let script = r#"cd "$0" && exec "$@""#;
             command.extend(["/bin/sh", "-c", script, directory]);
+        }
+        if self.unshares_network {
+            command.extend(["unshare", "--net"]);
         }
         command.push(&self.path);
         command.extend(arguments);
@@ -88,12 +94,16 @@ impl Program {
 }
 
 impl Programs {
-    pub async fn find(member: &Member, choices: &Choices) -> Result<Self, StepFailure> {
+    pub async fn find(
+        member: &Member,
+        choices: &Choices,
+        peers_use_tls: bool,
+    ) -> Result<Self, StepFailure> {
         let needs_replay = choices.snapshot.is_none() || choices.source.is_some();
         Ok(Self {
             restore: restore_tool(member, choices).await?,
             etcd: match needs_replay {
-                true => server(member, choices).await?,
+                true => server(member, choices, peers_use_tls).await?,
                 false => Program::default(),
             },
         })
@@ -132,7 +142,11 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Ste
     ))
 }
 
-async fn server(member: &Member, choices: &Choices) -> Result<Program, StepFailure> {
+async fn server(
+    member: &Member,
+    choices: &Choices,
+    peers_use_tls: bool,
+) -> Result<Program, StepFailure> {
     let (node, workspace) = member.reached()?;
     let Some(wanted) = node.view.etcd_version else {
         return refuse(Refusal::new(
@@ -147,7 +161,7 @@ async fn server(member: &Member, choices: &Choices) -> Result<Program, StepFailu
             .lines()
             .find_map(|line| line.strip_prefix("etcd Version:")?.parse().ok());
         if version.map(Version::minor_pair) == Some(wanted.minor_pair()) {
-            return Ok(program);
+            return isolate(program, workspace, peers_use_tls).await;
         }
     }
     let sentence = format!(
@@ -155,6 +169,37 @@ async fn server(member: &Member, choices: &Choices) -> Result<Program, StepFailu
         member.name()
     );
     refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
+}
+
+/// The replay must not reach an old member. Where root cannot create a network namespace, as in a
+/// system container, TLS ensures that: the replay has neither the peers' CA nor a certificate.
+async fn isolate(
+    program: Program,
+    workspace: &Workspace,
+    peers_use_tls: bool,
+) -> Result<Program, StepFailure> {
+    if workspace.is_container {
+        return Ok(program);
+    }
+    let probe = in_time(workspace.machine.run(&["unshare", "--net", "true"])).await;
+    let unshares_network = probe
+        .map_err(|error| workspace.error("run unshare", error))?
+        .code
+        == Some(0);
+    if !unshares_network && !peers_use_tls {
+        return refuse(Refusal::new(
+            RefusalId::CannotRecoverHere,
+            format!(
+                "the replay cannot be isolated, because `unshare --net` fails on {} and the peers do not use TLS",
+                workspace.machine.name()
+            ),
+            "install util-linux on that node, or restore a backup with `--snapshot FILE`",
+        ));
+    }
+    Ok(Program {
+        unshares_network,
+        ..program
+    })
 }
 
 fn download(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
@@ -191,7 +236,7 @@ async fn candidates(
             {
                 programs.push(Program {
                     path,
-                    binary: Vec::new(),
+                    ..Program::default()
                 });
             }
         }
