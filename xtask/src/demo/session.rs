@@ -17,7 +17,7 @@ pub const DEGRADED: i32 = 4;
 pub fn heading(printer: Printer, text: &str) {
     printer.note(&format!(
         "\n{}",
-        Style::Heading.paint(&format!("==> {text}"))
+        Style::Heading.paint(format!("==> {text}"))
     ));
 }
 

@@ -86,7 +86,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         });
         let pending = selected.iter().take_while(|_| !*cancelled.borrow());
         let mut checks = stream::iter(pending)
-            .map(|name| check(name))
+            .map(&check)
             .buffer_unordered(args.fleet.concurrency.into());
         while let Some(report) = checks.next().await {
             reports.push(report);
