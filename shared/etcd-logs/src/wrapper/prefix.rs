@@ -120,8 +120,16 @@ pub(crate) fn label_of(prefix: &str) -> String {
         let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/' || c == '.');
         let is_date =
             has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
+        // A UUID or a trace ID differs on every line. A container ID has 12 or 64 digits.
+        let is_event_id = (20..=40).contains(&word.len())
+            && word
+                .bytes()
+                .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
         if is_address
-            || is_name && !is_date && !NOISE.iter().any(|noise| noise.eq_ignore_ascii_case(word))
+            || is_name
+                && !is_event_id
+                && !is_date
+                && !NOISE.iter().any(|noise| noise.eq_ignore_ascii_case(word))
         {
             if !label.is_empty() {
                 label.push(' ');
@@ -150,5 +158,20 @@ pub(crate) fn log_stem(path: &str) -> &str {
         }
         Some((stem, _)) => prefix(path, name_at + stem.len()),
         None => path,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::label_of;
+
+    #[test]
+    fn an_id_of_one_line_does_not_name_a_member() {
+        assert_eq!(label_of("f81d4fae-7dec-11d0-a765-00a0c91e6bf6 cp1 "), "cp1");
+        assert_eq!(
+            label_of("cp1 trace=abf92f3577b34da6a3ce929d0e0e4736 "),
+            "cp1"
+        );
+        assert_eq!(label_of("abf92f3577b3 "), "abf92f3577b3");
     }
 }
