@@ -52,7 +52,7 @@ pub fn a_manifest_that_reappears_stops_the_run(stand: &Stand) {
     let code = child.wait().unwrap().code();
     let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
     assert_ne!(code, Some(0), "{said}");
-    assert!(said.contains("somebody has put a manifest into"), "{said}");
+    assert!(said.contains("someone has put a manifest into"), "{said}");
     assert!(said.contains("resume"), "{said}");
     let are_both_there = || {
         assert_eq!(fs::read_to_string(&manifest).unwrap(), theirs);

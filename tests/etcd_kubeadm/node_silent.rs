@@ -52,7 +52,7 @@ pub fn quorum_loss_is_reported(stand: &Stand) {
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     assert_eq!(output.code, Some(3), "{output:?}");
-    for words in ["--via local", "--ssh", "remove, replace and wipe nothing"] {
+    for words in ["--via local", "--ssh", "remove, replace or wipe anything"] {
         assert!(output.stderr.contains(words), "{words}: {output:?}");
     }
     assert!(!output.stderr.contains("member remove"), "{output:?}");

@@ -124,7 +124,7 @@ fn folder_of_node(text: &str) -> Result<String, String> {
     let is_plain = parts.all(|part| !matches!(part, "" | "." | ".."));
     if !folder.starts_with('/') || !is_plain {
         return Err(
-            "it has to be the full path of a folder on the node, such as /mnt/backup".to_owned(),
+            "it has to be the full path of a directory on the node, such as /mnt/backup".to_owned(),
         );
     }
     Ok(folder.to_owned())

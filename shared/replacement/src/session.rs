@@ -239,7 +239,7 @@ impl Session {
             return Err(ShownError::refused(format!(
                 "another process has worked on the replacement of \"{name}\" since it was looked at"
             ))
-            .hinted("give the command again: it begins with a fresh look"));
+            .hinted("run the command again to check the current state"));
         }
         let ended = known_here.as_ref().map(|run| run.tokens.clone());
         let is_saved = known_here
@@ -380,11 +380,11 @@ fn refuse_another_cluster(
 ) -> Result<(), ShownError> {
     match answering {
         Some(answering) if !is_in(cluster, Some(answering)) => Err(ShownError::usage(format!(
-            "the unfinished replacement of \"{member}\" is one in cluster {cluster}, and cluster {answering} was reached"
+            "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
         ))
-        .hinted("give the access flags that lead to that cluster, as when it was begun")
+        .hinted("pass the access flags with which the replacement was started")
         .hinted(format!(
-            "where that cluster was given up, restored from a snapshot say, move \"{LOCK_FILE}\" and \"{RECORD_FILE}\", which lie beside the member's data on the node, away, and begin anew with `kubectl etcd-replace node {}`",
+            "if that cluster no longer exists, for example after a restore, move \"{LOCK_FILE}\" and \"{RECORD_FILE}\" out of the member's data directory, and start again with `kubectl etcd-replace node {}`",
             quote(member)
         ))),
         _ => Ok(()),
@@ -400,7 +400,7 @@ fn rescue(run: &Run, is_listed: bool) -> Option<String> {
         RESCUE_AFTER
     };
     Some(format!(
-        "its settings are kept: run \"{}\" on its node, which makes it again, then go on",
+        "its settings are kept: run \"{}\" on its node to re-create it, then resume",
         run.folder.join(script).display()
     ))
 }

@@ -51,7 +51,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     }
     if let Some(folder) = elsewhere(&session)? {
         printer.note(&format!(
-            "old data of this member went to \"{folder}\" on its node: what is left there is shown with `--aside-dir {folder}`"
+            "old data of this member went to \"{folder}\" on its node; list it with `--aside-dir {folder}`"
         ));
     }
     let leftovers = unless_stopped(async { Ok(session.node.leftovers().await?) }).await?;
@@ -68,7 +68,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         let known: Vec<_> = leftovers.iter().map(|l| l.name.as_str()).collect();
         return Err(
             ShownError::usage(format!("nothing named \"{name}\" is set aside"))
-                .hinted(format!("set aside are: {}", known.join(", "))),
+                .hinted(format!("these items are set aside: {}", known.join(", "))),
         );
     }
     let mut kept = 0;
@@ -86,7 +86,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     Ok(if kept == leftovers.len() {
         let command = session.options.cleanup_command(&session.state.target.name);
         printer.note(&format!(
-            "each goes only by its name: type it when asked in a terminal, or give `--confirm NAME` to `{command}`"
+            "to delete an item, type its name when asked in a terminal, or pass `--confirm NAME` to `{command}`"
         ));
         exit::PLANNED
     } else {
@@ -144,7 +144,7 @@ fn not_yet(session: &Session) -> Option<Refusal> {
         Refusal::new(
             RefusalId::NotHealthy,
             format!("member \"{name}\" is not healthy: what was set aside may still be needed"),
-            "see what is wrong first",
+            "run `kubectl etcd-health` and fix the member first",
         )
         .with([session.options.health_command()])
     })
@@ -155,7 +155,7 @@ async fn agrees(printer: Printer, leftover: &Leftover) -> Result<bool, ShownErro
         return Ok(false);
     }
     printer.note(&format!(
-        "to remove {} {} for good, type that name (anything else keeps it):",
+        "to remove {} {} permanently, type that name (anything else keeps it):",
         leftover.what, leftover.name
     ));
     Ok(typed().await?.trim() == leftover.name)

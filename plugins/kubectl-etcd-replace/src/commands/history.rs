@@ -33,7 +33,7 @@ pub fn run(args: &HistoryArgs, printer: Printer) -> Result<u8, ShownError> {
     let runs = load_all(&runs_folder()?)?;
     match args.output {
         Format::Text if runs.is_empty() => {
-            printer.note("no replacement was begun on this machine");
+            printer.note("no replacement was started on this machine");
         }
         Format::Text => printer.data(&show::runs_text(&runs, printer)),
         format => {

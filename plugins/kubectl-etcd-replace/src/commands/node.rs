@@ -61,7 +61,7 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
     if let Some(run) = &session.unfinished {
         let since = run.begun_at.map(human_time).unwrap_or_default();
         printer.note(&format!(
-            "this goes on with the unfinished replacement that {} began at {since}",
+            "resuming the unfinished replacement that {} started at {since}",
             run.who
         ));
     }

@@ -17,9 +17,9 @@ use crate::show::Format;
 
 const EXAMPLES: &str = "\
 Examples:
-  # See it work on a disposable cluster on this machine's Docker engine
+  # Practice on a disposable cluster on this machine's Docker engine
   kubectl etcd-replace rehearse --pull
-  # As many members, the same version and flags as the real cluster, with its data
+  # Use the size, version and flags of a real cluster, and load its data
   kubectl etcd-replace rehearse node-1 --context prod --snapshot backup.db";
 
 /// `rehearse [NAME]`.
@@ -89,7 +89,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         })?;
         printer.warning(
             "the rehearsal's members serve the snapshot's data, Secrets included, on 127.0.0.1 without a password: \
-             let nobody else work on the engine's machine meanwhile",
+             do not run it on a machine that other people use",
         );
     }
     let settings = access::settings(&args.access)?;
@@ -134,14 +134,17 @@ async fn likeness(
         Ok(observation) => {
             let like = Likeness::of(&observation, args.name.as_deref())?;
             printer.note(&format!(
-                "like the cluster that is reached by {}",
+                "using the settings of the cluster reached by {}",
                 observation.access.source
             ));
             Ok(like)
         }
         Err(error) if is_named => Err(error),
         Err(error) => {
-            printer.note(&format!("no real cluster to be like: {}", error.message()));
+            printer.note(&format!(
+                "using default settings, because no cluster was reached: {}",
+                error.message()
+            ));
             Ok(Likeness::default())
         }
     }

@@ -14,9 +14,9 @@ use crate::show;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Go on with what was interrupted on this machine, with the flags of its beginning
+  # Resume a run that was interrupted on this machine, with its original flags
   kubectl etcd-replace resume
-  # Take over what was begun on another machine
+  # Take over a replacement that was started on another machine
   kubectl etcd-replace resume node-1 --docker-host ssh://root@{address}";
 
 /// `resume [NAME]`.
@@ -59,9 +59,9 @@ pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> 
                 .and_then(|run| run.aside_dir.as_ref()))
     {
         return Err(ShownError::usage(format!(
-            "this replacement was begun with `--aside-dir {folder}`"
+            "this replacement was started with `--aside-dir {folder}`"
         ))
-        .hinted("give the same flag again: the old data is on its way there"));
+        .hinted("pass the same flag again, because the old data is being moved there"));
     }
     let plan = plan(
         &session.state,

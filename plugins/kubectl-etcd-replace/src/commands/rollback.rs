@@ -17,7 +17,7 @@ use crate::show;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Put the old member back as it was; after its removal: take the new entry away again
+  # Restore the old member or, if it was already removed, remove the new one
   kubectl etcd-replace rollback";
 
 /// `rollback [NAME]`.
@@ -78,21 +78,21 @@ pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError
         }
         Some(Ok(Outcome::RolledBack)) => {
             printer.data(&format!(
-                "taken back: \"{}\" is as it was before",
+                "rolled back: \"{}\" is as it was before",
                 session.state.target.name
             ));
             Ok(exit::DONE)
         }
         Some(Ok(Outcome::Overtaken)) => {
             printer.data(&format!(
-                "nothing to take back: a voter is in the place of the old \"{}\"; the replacement is closed",
+                "nothing to roll back: a voter has already replaced the old \"{}\"; the replacement is closed",
                 session.state.target.name
             ));
             Ok(exit::DONE)
         }
         Some(Ok(_)) => {
             printer.data(&format!(
-                "withdrawn: the new entry of \"{}\" is removed, its process is stopped, and all its data is kept; the old member was removed and does not come back",
+                "withdrawn: the new entry of \"{}\" is removed, its process is stopped, and all its data is kept; the old member was removed and cannot be restored",
                 session.state.target.name
             ));
             Ok(exit::DONE)

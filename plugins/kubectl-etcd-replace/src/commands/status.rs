@@ -69,7 +69,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         return Ok(exit::DONE);
     }
     if unfinished.is_empty() {
-        printer.data("no replacement that was begun on this machine is unfinished");
+        printer.data("no replacement that was started on this machine is unfinished");
     } else {
         printer.data(&show::runs_text(&unfinished, printer));
     }

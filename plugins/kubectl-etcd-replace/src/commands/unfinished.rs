@@ -26,9 +26,11 @@ pub fn choose(
         (Some(name), []) => (name.to_owned(), None),
         (None, []) => {
             return Err(ShownError::usage(
-                "no replacement that was begun on this machine is unfinished",
+                "no replacement that was started on this machine is unfinished",
             )
-            .hinted("name the member where it was begun on another one: its record lies beside the data"));
+            .hinted(
+                "if it was started on another machine, pass the member's name and the access flags",
+            ));
         }
         (_, several) => {
             let names: Vec<_> = several
@@ -39,7 +41,7 @@ pub fn choose(
                 "several replacements are unfinished: {}",
                 names.join(", ")
             ))
-            .hinted("name one of them, by its run where two have one name"));
+            .hinted("pass a member name, or the run id if two have the same name"));
         }
     };
     let mut replace = replace.clone();
@@ -86,7 +88,7 @@ fn flags_of(run: &Run) -> Result<AccessArgs, ShownError> {
 /// There is nothing to resume.
 pub fn nothing(name: &str) -> ShownError {
     ShownError::usage(format!("no replacement of \"{name}\" is unfinished"))
-        .hinted("begin one with `kubectl etcd-replace node NAME`")
+        .hinted("start one with `kubectl etcd-replace node NAME`")
 }
 
 /// The unfinished recovery that a name from [`choose`] means, if it is not a replacement.

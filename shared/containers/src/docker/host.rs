@@ -94,14 +94,6 @@ impl DockerHost {
             _ => Err(bad("the scheme is none of unix, ssh, tcp, http, https")),
         }
     }
-
-    /// The path of the socket where the engine is reached through one on this machine.
-    pub fn local_socket(&self) -> Option<&std::path::Path> {
-        match self {
-            Self::Unix { path } => Some(path),
-            _ => None,
-        }
-    }
 }
 
 /// The address as given, but for a password in it.

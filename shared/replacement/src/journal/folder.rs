@@ -29,7 +29,7 @@ const LOOK: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// No home folder.
-    #[error("there is no folder for the journal: neither XDG_STATE_HOME nor HOME is set")]
+    #[error("there is no directory for the journal: neither XDG_STATE_HOME nor HOME is set")]
     NoHome,
     /// A file.
     #[error("the journal \"{path}\" cannot be {what}")]
@@ -43,7 +43,7 @@ pub enum JournalError {
         source: io::Error,
     },
     /// Another process works on this run.
-    #[error("another process works on the run in \"{path}\" right now")]
+    #[error("another process is using the run in \"{path}\"")]
     Busy {
         /// Its folder.
         path: String,
@@ -69,9 +69,9 @@ impl Explain for JournalError {
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::NoHome => Some("set XDG_STATE_HOME to a folder that only you can read".to_owned()),
+            Self::NoHome => Some("set XDG_STATE_HOME to a directory that only you can read".to_owned()),
             Self::Io { .. } => Some(
-                "nothing is changed without a journal: make room, or set XDG_STATE_HOME to another folder".to_owned(),
+                "nothing is changed without a journal: make room, or set XDG_STATE_HOME to another directory".to_owned(),
             ),
             _ => None,
         }

@@ -65,7 +65,7 @@ impl Explain for NodeError {
             Self::Engine(error) => error.hint(),
             Self::Access(error) => error.hints().first().cloned(),
             Self::Refused(refusal) => Some(refusal.remedy.clone()),
-            Self::Full { .. } => Some("make some room on that file system first".to_owned()),
+            Self::Full { .. } => Some("free some space on that file system first".to_owned()),
             Self::Helper { .. } | Self::Stopped | Self::Unexpected { .. } => None,
         }
     }

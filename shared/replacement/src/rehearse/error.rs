@@ -13,7 +13,7 @@ pub enum RehearsalError {
         host: String,
     },
     /// Rehearsals are not held on this system.
-    #[error("a rehearsal is held on Linux or macOS, not on this system")]
+    #[error("a rehearsal needs Linux or macOS")]
     NotHere,
     /// The image is not there.
     #[error("the image \"{image}\" is not on the docker engine at \"{host}\"")]
@@ -24,7 +24,7 @@ pub enum RehearsalError {
         host: String,
     },
     /// The image is not one of etcd.
-    #[error("the image \"{image}\" could not tell its etcd's version: {said}")]
+    #[error("the image \"{image}\" did not report its etcd version: {said}")]
     NoEtcd {
         /// The image.
         image: String,
@@ -65,7 +65,7 @@ pub enum RehearsalError {
         why: String,
     },
     /// Another process works on it.
-    #[error("the rehearsal {id} is going on in another process")]
+    #[error("the rehearsal {id} is running in another process")]
     GoesOn {
         /// Its id.
         id: String,
@@ -93,7 +93,7 @@ impl Explain for RehearsalError {
                 "run the Linux program on a machine with Docker, or in the Windows Subsystem for Linux".to_owned(),
             ),
             Self::NoImage { image, .. } => Some(format!(
-                "bring it there with `docker pull {image}`, let this command do it with `--pull`, or name another with `--image`"
+                "run `docker pull {image}`, add `--pull`, or choose another image with `--image`"
             )),
             Self::NoEtcd { .. } => Some("name an image of etcd with `--image`".to_owned()),
             Self::Engine(error) => error.hint(),

@@ -50,7 +50,7 @@ pub async fn break_member(
             return Ok(bytes);
         }
         if begun.elapsed() > PATIENCE {
-            let why = "its etcd runs all the same".to_owned();
+            let why = "etcd is still running".to_owned();
             return Err(RehearsalError::Break { why });
         }
         tokio::time::sleep(PAUSE).await;

@@ -89,5 +89,5 @@ pub async fn restore(
 
 fn last_line(text: &str) -> String {
     let line = text.lines().rev().find(|line| !line.trim().is_empty());
-    line.unwrap_or("no word of why").trim().to_owned()
+    line.unwrap_or("no error message").trim().to_owned()
 }

@@ -170,7 +170,7 @@ fn each_state_is_refused_for_its_own_reason() {
                 w.node.obstacles.push(Obstacle {
                     refusal: RefusalId::DataSymlink,
                     sentence: "it is a link".to_owned(),
-                    remedy: "mount the folder".to_owned(),
+                    remedy: "mount the directory".to_owned(),
                 })
             }),
         ),

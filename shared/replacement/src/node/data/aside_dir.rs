@@ -56,22 +56,21 @@ impl AsideDir {
     /// Why the data cannot go there, by `answers`; `takes` bytes are to be copied from `device`.
     fn fault(&self, answers: &[Outcome], device: Option<u64>, takes: u64) -> Option<Fault> {
         if self.is_inside_data() {
-            return Some(("lies in the data folder itself".to_owned(), ELSEWHERE));
+            return Some(("is in the data directory itself".to_owned(), ELSEWHERE));
         }
         answers.iter().find_map(|answer| match answer {
             Outcome::Stat(stat) => match stat.kind {
                 Kind::Folder if Some(stat.device) == device => Some((
-                    "lies on the same file system as the data".to_owned(),
-                    "leave `--aside-dir` out: the data is renamed beside itself then, which takes no \
-                     room; or name a folder on another disk",
+                    "is on the same file system as the data".to_owned(),
+                    "omit `--aside-dir` to rename the data in place, which needs no space, or choose a directory on another disk",
                 )),
                 Kind::Folder => None,
                 Kind::Absent => Some(("is not there".to_owned(), MISSING)),
                 Kind::Symlink => Some((
                     "is a symbolic link".to_owned(),
-                    "name the folder that it leads to",
+                    "name the directory that it leads to",
                 )),
-                Kind::File | Kind::Other => Some(("is not a folder".to_owned(), ELSEWHERE)),
+                Kind::File | Kind::Other => Some(("is not a directory".to_owned(), ELSEWHERE)),
             },
             Outcome::Space {
                 read_only: true, ..
@@ -100,8 +99,7 @@ impl AsideDir {
                     "cannot take the data, {tried} fails: {}",
                     std::io::Error::from_raw_os_error(*errno)
                 ),
-                "name a folder in which root can create files and give them away (a network file \
-                 system may not let it: `no_root_squash`)",
+                "name a directory in which root can create files and change their owner (NFS needs `no_root_squash`)",
             )),
             _ => None,
         })
@@ -111,9 +109,9 @@ impl AsideDir {
 /// What is wrong with the folder, and what to do.
 type Fault = (String, &'static str);
 
-const ELSEWHERE: &str = "name a folder on another disk of the node";
-const MISSING: &str = "make it on the node, or mount what belongs there; the tool never makes it, so that \
-                       no copy lands below a mount that is missing";
+const ELSEWHERE: &str = "name a directory on another disk of the node";
+const MISSING: &str =
+    "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
 /// What the folder and the data are like, and what forbids the copy. `lines` are about the data,
 /// `answers` about the folder.
@@ -156,9 +154,9 @@ pub(super) fn judge(
     let odd = odd.map(|what| Obstacle {
         refusal: RefusalId::DataNotCopyable,
         sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
-        remedy: "see what it is and take it out of the data folder, or leave `--aside-dir` out: \
-                 renamed beside itself the data stays as it is"
-            .to_owned(),
+        remedy:
+            "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
+                .to_owned(),
     });
     (view, unfit.into_iter().chain(odd).collect())
 }
@@ -167,7 +165,7 @@ pub(super) fn judge(
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::AsideDir,
-        sentence: format!("{place}: \"{folder}\", the folder of `--aside-dir`, {what}"),
+        sentence: format!("{place}: \"{folder}\", the directory of `--aside-dir`, {what}"),
         remedy: remedy.to_owned(),
     }
 }
@@ -190,7 +188,9 @@ fn takes(stat: &Stat) -> u64 {
 pub(super) fn uncopyable(stat: &Stat) -> Option<String> {
     let what = match stat.kind {
         // The helper's reader puts this character where a name is no text.
-        _ if stat.path.contains(char::REPLACEMENT_CHARACTER) => "has a name that is no text",
+        _ if stat.path.contains(char::REPLACEMENT_CHARACTER) => {
+            "has a name that is not valid UTF-8"
+        }
         _ if stat.immutable => "cannot be removed (`lsattr`)",
         Kind::File if stat.links > 1 => "has other names, too (hard links)",
         Kind::File | Kind::Folder => return None,
@@ -266,8 +266,8 @@ mod tests {
         let good = answers(2, 90_000_000);
         refused(&answers(1, 90_000_000), "/mnt/b", "same file system");
         refused(&answers(2, 70_000_000), "/mnt/b", "has 70 MB free");
-        refused(&good, "/var/lib/etcd", "in the data folder");
-        refused(&good, "/var/lib/etcd/b", "in the data folder");
+        refused(&good, "/var/lib/etcd", "in the data directory");
+        refused(&good, "/var/lib/etcd/b", "in the data directory");
         let absent = r#"{"did":"stat","path":"/there","kind":"absent","ok":true}"#;
         refused(absent, "/mnt/b", "is not there");
         let squashed = r#"{"did":"probe","path":"/there","ok":false,"tried":"chown","errno":1}"#;

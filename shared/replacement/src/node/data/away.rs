@@ -324,8 +324,7 @@ async fn work(
         });
         if let Some(path) = differs {
             let why = format!(
-                "the copy \"{path}\" differs from its original, of which nothing was removed: the disk \
-                 below the copy is not to be trusted, or somebody has changed one of them"
+                "the copy \"{path}\" differs from its original, which is kept: the destination disk may be faulty, or someone has changed one of them"
             );
             return Err(unexpected(runner, why));
         }

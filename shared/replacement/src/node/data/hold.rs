@@ -51,7 +51,7 @@ async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError
                     "another process holds the database \"{database}\" of {}",
                     runner.place()
                 ),
-                "find it on the node with `fuser` or `lsof` on that file and end it; then look again, the member may need no replacement",
+                "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing",
             ))))
         }
         _ => {

@@ -181,8 +181,11 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
                 if *read_only {
                     seen.obstacles.push(Obstacle {
                         refusal: RefusalId::DataNotWritable,
-                        sentence: format!("{place}: the file system of its data is mounted read-only"),
-                        remedy: "mount it writable (and see why it is not: a file system with errors turns itself read-only)".to_owned(),
+                        sentence: format!(
+                            "{place}: the file system of its data is mounted read-only"
+                        ),
+                        remedy: "check `dmesg` for file system errors, then remount it writable"
+                            .to_owned(),
                     });
                 }
             }
@@ -223,7 +226,7 @@ pub fn mount_inside(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: another file system is mounted inside \"{path}\""),
-        remedy: "mount the folder above it instead, or give the write-ahead log a `--wal-dir` of its own outside the data folder".to_owned(),
+        remedy: "mount its parent directory instead, or give the write-ahead log a `--wal-dir` of its own outside the data directory".to_owned(),
     }
 }
 
@@ -233,7 +236,7 @@ pub fn mount_point(place: &str, path: &str) -> Obstacle {
         refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
         remedy:
-            "mount the folder above it instead, or move its content by hand while etcd is stopped"
+            "mount its parent directory instead, or move its content by hand while etcd is stopped"
                 .to_owned(),
     }
 }
@@ -257,9 +260,9 @@ fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> O
         refusal,
         sentence,
         remedy: if errno == 28 {
-            "make room there, or let the old data go to another disk with `--aside-dir FOLDER`"
+            "free some space, or move the old data to another disk with `--aside-dir FOLDER`"
         } else {
-            "cure that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
+            "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
         }
         .to_owned(),
     }
@@ -280,13 +283,13 @@ fn stat_obstacle(
         Kind::Symlink => Some(Obstacle {
             refusal: RefusalId::DataSymlink,
             sentence: format!("{place}: \"{}\" is a symbolic link", stat.path),
-            remedy: "name the folder that it points to instead, in `--data-dir` or in the mount"
+            remedy: "name the directory that it points to instead, in `--data-dir` or in the mount"
                 .to_owned(),
         }),
         Kind::File | Kind::Other => Some(Obstacle {
             refusal: RefusalId::HelperFailed,
-            sentence: format!("{place}: \"{}\" is not a folder", stat.path),
-            remedy: "see what it is on the node".to_owned(),
+            sentence: format!("{place}: \"{}\" is not a directory", stat.path),
+            remedy: "inspect that path on the node".to_owned(),
         }),
         // The data folder itself usually is one: what gets renamed lies inside it.
         Kind::Folder if !is_data_dir && is_mount => Some(mount_point(place, &stat.path)),

@@ -51,13 +51,12 @@ impl NodeKind for Docker {
         // A list that no majority stands behind is no ground for removing anything.
         let is_current = opening.observation.has_current_list();
         let remedy = if !is_current {
-            "until a majority of the members answers, remove, replace and wipe nothing"
+            "do not remove, replace or wipe anything until a majority of the members responds"
         } else if opening.is_healthy() {
-            "the member is healthy and runs in another way, as a service of the node, say: there is nothing to \
+            "the member is healthy and does not run in Docker, so there is nothing to \
              replace"
         } else {
-            "where etcd is a service of the node (`systemctl status etcd`), cure it there; where its container \
-             is gone, its settings are gone with it: remove the member and let the distribution join it again \
+            "if etcd is a systemd service, use `--ssh USER@ADDRESS`. If its container was deleted, its settings are lost: remove the member and let the distribution join it again \
              (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray)"
         };
         let refusal = Refusal::new(

@@ -111,7 +111,7 @@ impl DockerNode {
             seen.view.in_container_layer = true;
             seen.view.member_present = true;
             seen.obstacles.extend(places.aside.as_ref().map(|aside| {
-                let what = "cannot take the data, which lies in the container's own layer and stays with \
+                let what = "cannot take the data, which is in the container's own layer and stays with \
                             the old container";
                 data::aside_dir_unfit(&self.name(), &aside.on_node, what, "leave `--aside-dir` out")
             }));
@@ -122,18 +122,19 @@ impl DockerNode {
             seen.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
                 sentence: format!(
-                    "{}: its data lies on a mount of type {}, which does not outlive a stop",
+                    "{}: its data is on a mount of type {}, which is lost when the container stops",
                     self.name(),
                     volatile.kind
                 ),
-                remedy: "give it a folder or a volume of the node first".to_owned(),
+                remedy: "move the data to a host directory or a volume first".to_owned(),
             });
         } else {
             match self.program().await {
                 Err(why) => seen.obstacles.push(Obstacle {
                     refusal: RefusalId::NoHelper,
                     sentence: why,
-                    remedy: "give one for that architecture with `--helper-binary FILE`".to_owned(),
+                    remedy: "pass a helper for that architecture with `--helper-binary FILE`"
+                        .to_owned(),
                 }),
                 Ok(program) => {
                     let look = async |places: &Places| {
@@ -146,7 +147,7 @@ impl DockerNode {
                         Err(error) => seen.obstacles.push(Obstacle {
                             refusal: RefusalId::HelperFailed,
                             sentence: error.to_string(),
-                            remedy: "see what the engine says of it, and whether the folders that the container mounts are there".to_owned(),
+                            remedy: "check the engine's error, and that the directories which the container mounts exist".to_owned(),
                         }),
                     }
                 }

@@ -192,7 +192,7 @@ impl MemberManager for DockerNode {
         }
         if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
             // Renamed it would run on, beside the new one and on the same ports.
-            return Err(self.unexpected("somebody has started the stopped container again"));
+            return Err(self.unexpected("someone has started the stopped container again"));
         }
         // Before anything is touched: what it needs may not be there.
         let source = self.source_of(template).await?;

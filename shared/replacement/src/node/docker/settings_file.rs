@@ -73,7 +73,7 @@ impl DockerNode {
         };
         let text = settings_text::edit(&file.text, new).map_err(|error| self.unexpected(error))?;
         let Some((mount, path)) = &file.mount else {
-            return Err(self.unexpected("etcd's config file lies in the container's own layer"));
+            return Err(self.unexpected("etcd's config file is in the container's own layer"));
         };
         if text == file.text {
             return Ok(());
@@ -121,7 +121,7 @@ pub(super) fn obstacle(
 ) -> Option<Obstacle> {
     let found = |why: String, remedy: &str| Obstacle {
         refusal: RefusalId::ConfigFile,
-        sentence: format!("{place}: its settings stand in \"{config_file}\", and {why}"),
+        sentence: format!("{place}: its settings are in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };
     let to_flags = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";
@@ -130,12 +130,15 @@ pub(super) fn obstacle(
         Ok(file) => file,
     };
     if file.mount.is_none() {
-        let why = "that lies in the container's own layer".to_owned();
+        let why = "that is in the container's own layer".to_owned();
         return Some(found(why, to_flags));
     }
     if data_in_layer {
-        let why = "its data lies in the container's own layer".to_owned();
-        return Some(found(why, "mount a folder of the node for the data first"));
+        let why = "its data is in the container's own layer".to_owned();
+        return Some(found(
+            why,
+            "mount a directory of the node for the data first",
+        ));
     }
     let new = NewStart {
         initial_cluster: "a=b".to_owned(),

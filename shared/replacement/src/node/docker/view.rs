@@ -17,7 +17,7 @@ pub fn words(container: &str) -> NodeWords {
         missing: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
             .to_owned(),
         not_started: String::new(),
-        certificates: "make it anew first with the distribution's own command (`rke cert rotate`, \
+        certificates: "renew it first with the distribution's own command (`rke cert rotate`, \
                        kubespray's `cluster.yml` playbook)"
             .to_owned(),
     }
@@ -50,7 +50,7 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
         add(
             RefusalId::AutoRemove,
             format!("{place} was made with `--rm`: stopping it would delete it"),
-            "make it again without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
+            "re-create it without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
         );
     }
     let label = |name: &str| template["Config"]["Labels"][name].as_str();
@@ -58,34 +58,34 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
         add(
             RefusalId::NotOursToChange,
             format!("{place} is a task of the Swarm service \"{service}\""),
-            "Swarm makes its tasks again by itself: remove the member, clear its volume, add it anew, and give the service the new settings with `docker service update`",
+            "Swarm re-creates its tasks automatically: remove the member, clear its volume, add it again, and give the service the new settings with `docker service update`",
         );
     }
     if let Some(project) = label("com.docker.compose.project") {
         add(
             RefusalId::ComposeProject,
-            format!("{place} is of the compose project \"{project}\""),
-            "go on all the same, and afterwards take the old container away with `kubectl etcd-replace cleanup` before the next `docker compose` command",
+            format!("{place} belongs to the compose project \"{project}\""),
+            "if you override this refusal, remove the old container with `kubectl etcd-replace cleanup` before the next `docker compose` command",
         );
     } else if is_held(template, Timestamp::now()) {
         add(
             RefusalId::HeldByAService,
-            format!("{place} was made to run in the foreground, as a service of systemd does it"),
-            "stop that service on the node (`systemctl stop etcd` on kubespray's), wait half a minute, and start it again after the replacement; where there is none, go on all the same",
+            format!("{place} runs in the foreground, so a systemd service probably manages it"),
+            "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement; if there is no such service, override this refusal",
         );
     }
     if !containers.referring.is_empty() {
         add(
             RefusalId::ReferringContainers,
             format!("{place} is used by {}", containers.referring.join(", ")),
-            "stop them, and make them again after the replacement",
+            "stop them, and re-create them after the replacement",
         );
     }
     if let Err(error) = super::definition::editable(template) {
         add(
             RefusalId::ConfigFile,
             format!("{place}: {error}"),
-            "make it again with etcd's flags as words of their own first (docker-inspect-run prints the command)",
+            "re-create it with etcd's flags as separate arguments first (docker-inspect-run prints the command)",
         );
     }
     found

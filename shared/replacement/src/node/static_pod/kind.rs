@@ -66,10 +66,10 @@ impl NodeKind for StaticPod {
         if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
             // Two sites may have all names and addresses in common.
             return Err(ShownError::failed(format!(
-                    "the members were looked at by way of {}, and the kubeconfig leads to {} now",
+                    "the members were checked through {}, and the kubeconfig leads to {} now",
                     seen.server, target.server
                 ))
-                .hinted("somebody has changed its current context: name the one that you mean with `--context`"));
+                .hinted("someone has changed its current context: name the one that you mean with `--context`"));
         }
         let opened = open(opening, node, Arc::new(target)).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
@@ -135,7 +135,7 @@ fn no_writes(opening: &Opening<'_>) -> Option<Refusal> {
     alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
     let refusal = Refusal::new(
         RefusalId::Nospace,
-        "etcd takes no writes while a NOSPACE alarm stands, so that nothing can be done on a node through the API",
+        "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
         "compact, defragment and disarm first, as etcd-health says, or work on the node itself with `--via local`",
     );
     Some(refusal.with([Commands(opening.observation).health_command()]))
@@ -185,7 +185,7 @@ async fn open(
         .program(&architecture)
         .map_err(|why| {
             ShownError::refused(why)
-                .hinted("give one for that architecture with `--helper-binary FILE`")
+                .hinted("pass a helper for that architecture with `--helper-binary FILE`")
         })?;
     // What killed runs have left; the next run tries again where this one may not.
     let _ = remove_ended(&target, NAMESPACE).await;
@@ -215,8 +215,8 @@ async fn open(
                 .next()
         })
         .ok_or_else(|| {
-            ShownError::usage("no image is known that lies on that node").hinted(
-                "name one with `--helper-image IMAGE` (any image does, also one without a shell)",
+            ShownError::usage("no image is known to be present on that node").hinted(
+                "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
     let mut folders = BTreeSet::from([names::FOLDER.to_owned()]);

@@ -72,7 +72,7 @@ impl StaticPodNode {
             Err(error) => view.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
                 sentence: format!("{}: {error}", view.place),
-                remedy: "give it a hostPath folder of the node first".to_owned(),
+                remedy: "move it to a hostPath volume first".to_owned(),
             }),
         }
         view.etcd_version = self.version(template).await;
@@ -150,7 +150,7 @@ fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String)
         ),
         _ if is_wanted => (
             RuntimeState::Stopped,
-            "the kubelet has made no pod of its manifest".to_owned(),
+            "the kubelet has not created a pod from its manifest".to_owned(),
         ),
         _ if manifests.current().is_some() => (
             RuntimeState::Stopped,
@@ -175,7 +175,7 @@ fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
         let error = changed(manifest, &NewStart::default()).err()?;
         (
             format!("{place}: {error}"),
-            "write etcd's flags as words of their own into its manifest first",
+            "write etcd's flags as separate arguments in its manifest first",
         )
     };
     Some(Obstacle {
@@ -192,23 +192,22 @@ fn words() -> NodeWords {
         change_image: format!("edit `image` in {}", names::of_kubelet(names::FILE)),
         unfreeze: "kill -CONT its process, or unpause its container, on the node".to_owned(),
         missing: format!(
-            "put its manifest back as {} where you have it, else `kubeadm reset` and \
+            "restore its manifest as {}, or run `kubeadm reset` and \
              `kubeadm join --control-plane`",
             names::of_kubelet(names::FILE)
         ),
         // `kubeadm certs renew` copies the names of the old one, and `init phase certs` leaves what is
         // there (kubernetes cmd/kubeadm/app/phases/certs).
-        certificates: "on the node: where it has only expired, `kubeadm certs renew etcd-server` and \
-                       `kubeadm certs renew etcd-peer`; where its names are wrong, which that would repeat, \
-                       move server.* and peer.* of /etc/kubernetes/pki/etcd to another folder, then \
+        certificates: "on the node: if it has only expired, run `kubeadm certs renew etcd-server` and \
+                       `kubeadm certs renew etcd-peer`; if its names are wrong, \
+                       move server.* and peer.* of /etc/kubernetes/pki/etcd to another directory, then \
                        `kubeadm init phase certs etcd-server` and `kubeadm init phase certs etcd-peer` \
                        (with `--config FILE` and its `localAPIEndpoint.advertiseAddress` where the member \
                        is not at the address of the default route)"
             .to_owned(),
         // A kubelet from 1.22 on holds a new static pod back until the old one has ended for it, which it
         // does not look after before it has heard from its API server (kubernetes#116880).
-        not_started: "see on the node whether its kubelet runs; one whose API server waits for this very \
-                      etcd starts it after `systemctl restart kubelet`"
+        not_started: "check that the node's kubelet is running; if it is waiting for its API server, run `systemctl restart kubelet`"
             .to_owned(),
     }
 }

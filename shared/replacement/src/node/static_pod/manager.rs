@@ -221,7 +221,7 @@ impl MemberManager for StaticPodNode {
         }
         if !manifests.of_kubelet.is_empty() {
             return Err(self.unexpected(format!(
-                "somebody has put a manifest into {}: the stopped one stays in {}",
+                "someone has put a manifest into {}: the stopped one stays in {}",
                 names::FOLDER,
                 names::stopped()
             )));
@@ -320,11 +320,11 @@ impl StaticPodNode {
         Self::refused(
             RefusalId::ManifestEdited,
             format!(
-                "{}: somebody has changed \"{}\" since the plan was made",
+                "{}: someone has changed \"{}\" since the plan was made",
                 self.name(),
                 names::of_kubelet(file)
             ),
-            "see what was changed, then begin again: the plan is made anew from what is there",
+            "review the change, then run the command again to get a new plan",
         )
     }
 
@@ -357,9 +357,7 @@ impl StaticPodNode {
                 STOP_DEADLINE.as_secs(),
                 names::FOLDER
             ),
-            "see whether the kubelet of that node runs (`systemctl status kubelet`): without it \
-             nothing ends the pod, and nothing would start the new one. One that has not reached an API \
-             server since its start ends none, either: let it reach one, or end etcd's process on the node",
+            "check the node's kubelet with `systemctl status kubelet`. A kubelet stops pods only after it has reached an API server. If it cannot reach one, stop etcd's process on the node",
         ))
     }
 
@@ -388,7 +386,7 @@ impl StaticPodNode {
 
     fn put_in_meanwhile(&self) -> NodeError {
         self.unexpected(format!(
-            "somebody has put a manifest into {} meanwhile: move it away, then go on",
+            "someone has put a manifest into {} meanwhile: move it away, then resume",
             names::FOLDER
         ))
     }

@@ -27,7 +27,7 @@ pub struct OnNode {
 
 /// Why the files are not at hand on the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{path}\" does not lie in a folder of the node that the pod mounts")]
+#[error("\"{path}\" is not in a directory of the node that the pod mounts")]
 pub struct NotOnNode {
     /// The path in the pod.
     pub path: String,

@@ -208,12 +208,12 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
         found.obstacles.push(Obstacle {
             refusal: RefusalId::ExtraManifest,
             sentence: format!(
-                "{place}: beside its manifest the kubelet's folder holds {}",
+                "{place}: the static pod directory also contains {}",
                 extra.join(" and ")
             ),
             remedy: format!(
-                "move that to another folder, such as {}: the kubelet runs every file there \
-                 whatever its ending, and this one would take the place of the replaced etcd",
+                "move that to another directory, such as {}: the kubelet runs every file there \
+                 regardless of its extension, and this one would take the place of the replaced etcd",
                 names::ABOVE
             ),
         });
@@ -228,11 +228,11 @@ pub fn put_back(place: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestEdited,
         sentence: format!(
-            "{place}: somebody has put a manifest into {} while \"{}\" is kept from running",
+            "{place}: someone has put a manifest into {} while \"{}\" is kept from running",
             names::FOLDER,
             names::stopped()
         ),
-        remedy: "decide which of the two is right and move the other one away, then go on"
+        remedy: "decide which of the two is right and move the other one away, then resume"
             .to_owned(),
     }
 }
@@ -244,7 +244,7 @@ fn linked(place: &str, path: &str) -> Obstacle {
         refusal: RefusalId::ManifestFolder,
         sentence: format!("{place}: \"{path}\" is a symbolic link"),
         remedy:
-            "put the file itself in its place, as kubeadm does, or move the link to another folder \
+            "put the file itself in its place, as kubeadm does, or move the link to another directory \
                  where it is not the manifest that runs"
                 .to_owned(),
     }
@@ -254,13 +254,12 @@ fn odd_folder(place: &str, kind: Kind) -> Obstacle {
     let what = match kind {
         Kind::Absent => "is not there",
         Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
-        _ => "is not a plain folder",
+        _ => "is not a plain directory",
     };
     Obstacle {
         refusal: RefusalId::ManifestFolder,
         sentence: format!("{place}: {} {what}", names::FOLDER),
-        remedy: "let the kubelet's `staticPodPath` be a plain folder there, as kubeadm makes it"
-            .to_owned(),
+        remedy: "make the kubelet's `staticPodPath` a plain directory, as kubeadm does".to_owned(),
     }
 }
 

@@ -301,7 +301,7 @@ async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     node.write_start(&new_start(), STAMP).await.unwrap();
     disk.put(&manifest(), OLD);
     let refused = node.start(&saved()).await.unwrap_err();
-    assert!(refused.to_string().contains("somebody has put a manifest"));
+    assert!(refused.to_string().contains("someone has put a manifest"));
     assert_eq!(disk.files.borrow()[&manifest()], OLD);
 }
 

@@ -83,7 +83,7 @@ pub fn check(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError
             Outcome::Usage => {
                 return Err(NodeError::Unexpected {
                     place: place.to_owned(),
-                    why: "the helper program does not know the command: it is of another version"
+                    why: "the node helper does not know the command: it is of another version"
                         .to_owned(),
                 });
             }

@@ -72,7 +72,7 @@ impl HelperRunner for DockerRunner<'_> {
         if lines.is_empty() {
             let code = answer.code;
             return Err(self.unexpected(format!(
-                "the helper program said nothing (exit code {code})"
+                "the node helper printed nothing (exit code {code})"
             )));
         }
         Ok(lines)
@@ -180,7 +180,7 @@ impl DockerRunner<'_> {
         content: &[u8],
     ) -> Result<Answer, NodeError> {
         let request = node_helper::request(words, content)
-            .ok_or_else(|| self.unexpected("its paths are too long for the helper program"))?;
+            .ok_or_else(|| self.unexpected("its paths are too long for the node helper"))?;
         let mut session = match self.sessions.take(serves).await {
             Some(session) => session,
             None => self.begin("serve").await?,
@@ -202,16 +202,13 @@ impl DockerRunner<'_> {
             Some(NoAnswer::Engine(error)) => error.into(),
             Some(NoAnswer::Ended(said)) => self.unexpected(match node_helper::parse(&said) {
                 Ok(lines) if lines.contains(&Outcome::Usage) => {
-                    "the helper program does not know how to serve: it is of another version"
+                    "the node helper does not know how to serve: it is of another version"
                         .to_owned()
                 }
-                _ => format!(
-                    "the helper program ended without an answer: {}",
-                    said.trim()
-                ),
+                _ => format!("the node helper ended without an answer: {}", said.trim()),
             }),
             None => self.unexpected(format!(
-                "the helper program has not answered within {} s",
+                "the node helper has not answered within {} s",
                 DEADLINE.as_secs()
             )),
         })
