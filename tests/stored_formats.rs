@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Files written by commit c3229a4 must stay readable without loss. The fixtures come from a
+//! replacement that was killed at the step `add`; only the home directory and host name were changed.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use cluster::access::Topology;
+use diagnosis::model::MetricSample;
+use replacement::journal::{Entry, JOURNAL, definition_in, load_all};
+use replacement::node_view::{LockHolder, RunRecord};
+use serde_json::Value;
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../tests/fixtures/format-1")
+        .join(name)
+}
+
+/// Parses `text` and checks that no stored field was dropped or changed. New fields are allowed.
+fn parse_whole<T: serde::Serialize + serde::de::DeserializeOwned>(text: &str) -> T {
+    fn assert_kept(old: &Value, new: &Value) {
+        match old {
+            Value::Object(fields) => fields
+                .iter()
+                .for_each(|(name, old)| assert_kept(old, &new[name])),
+            Value::Array(items) => items
+                .iter()
+                .enumerate()
+                .for_each(|(index, old)| assert_kept(old, &new[index])),
+            _ => assert_eq!(old, new),
+        }
+    }
+    let parsed = serde_json::from_str(text).unwrap();
+    assert_kept(
+        &serde_json::from_str(text).unwrap(),
+        &serde_json::to_value(&parsed).unwrap(),
+    );
+    parsed
+}
+
+fn read(path: PathBuf) -> String {
+    fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn an_unfinished_run_matches_its_record_and_lock_on_the_node() {
+    let run = load_all(&fixture("replace")).unwrap().remove(0);
+    assert!(run.is_unfinished());
+    for line in read(run.folder.join(JOURNAL)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    let record: RunRecord = parse_whole(&read(fixture("node-run.json")));
+    let lock: LockHolder = parse_whole(&read(fixture("node-lock.json")));
+    assert_eq!((&record.run, record.old_id), (&run.run, run.old_id));
+    assert!(run.tokens.contains(&lock.token));
+    assert_eq!(definition_in(&run.folder).unwrap(), Some(record.saved));
+}
+
+#[test]
+fn the_caches_are_read() {
+    let first = |name| {
+        read(
+            fs::read_dir(fixture(name))
+                .unwrap()
+                .next()
+                .unwrap()
+                .unwrap()
+                .path(),
+        )
+    };
+    assert_eq!(
+        parse_whole::<Topology>(&first("cache/topology"))
+            .members
+            .len(),
+        3
+    );
+    parse_whole::<MetricSample>(&first("cache/metrics"));
+}
