@@ -6,6 +6,8 @@ pub const OF_THE_MACHINE: &[&str] = &[
     "disk-slow",
     "disk-commit-slow",
     "peer-slow",
+    // All nodes share one clock, but etcd logs a slow probe as clock drift.
+    "clock-differs",
     "leader-changes",
     "proposals-failed",
     "proposals-pending",

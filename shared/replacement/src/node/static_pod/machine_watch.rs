@@ -118,7 +118,7 @@ impl PodWatch for MachinePod {
         (process.state, process.state_text) = if is_running {
             (ProcessState::Running, "running".to_owned())
         } else if process.restart_count.unwrap_or(0) > 0 {
-            (ProcessState::Restarting, "keeps restarting".to_owned())
+            (ProcessState::Restarting, "restarting".to_owned())
         } else {
             (ProcessState::Exited, "not running".to_owned())
         };
