@@ -30,7 +30,11 @@ pub enum Format {
 pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<(), ShownError> {
     let broken = |error: String| ShownError::failed("cannot write the result").caused_by(error);
     let text = match format {
-        Format::Yaml => serde_saphyr::to_string(value).map_err(|e| broken(e.to_string()))?,
+        Format::Yaml => {
+            // A YAML writer for each type would make the binary larger.
+            let value = serde_json::to_value(value).map_err(|e| broken(e.to_string()))?;
+            serde_saphyr::to_string(&value).map_err(|e| broken(e.to_string()))?
+        }
         _ => serde_json::to_string_pretty(value).map_err(|e| broken(e.to_string()))?,
     };
     printer.data(&text);

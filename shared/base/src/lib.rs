@@ -5,3 +5,4 @@
 pub mod error;
 pub mod human;
 pub mod shell;
+pub mod yaml;

@@ -13,7 +13,7 @@ const SECTIONS: [(&str, &str); 2] = [
 /// the two TLS sections under their flags' names. With such a file etcd reads neither its other
 /// flags nor its environment.
 pub fn parse_config_file(path: &str, text: &str) -> Option<EtcdConfig> {
-    let value: Value = serde_saphyr::from_str(text).ok()?;
+    let value: Value = base::yaml::parse(text).ok()?;
     let mut config = EtcdConfig {
         config_file: Some(path.to_owned()),
         ..EtcdConfig::default()

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 /// Straight from YAML every type of a pod would be compiled a second time, for a second reader:
 /// megabytes. This is the reader that the API's answers go through, too.
 pub fn pod_from_yaml(text: &str) -> Option<Pod> {
-    let value: serde_json::Value = serde_saphyr::from_str(text).ok()?;
+    let value: serde_json::Value = base::yaml::parse(text).ok()?;
     serde_json::from_str(&value.to_string()).ok()
 }
 

@@ -111,8 +111,10 @@ impl RancherServer {
             let text = optional(&path, machine.read_text(&path).await)?;
             // The parser's own message would quote the file, and with it the token.
             let entries: Option<BTreeMap<String, Value>> =
-                serde_saphyr::from_str(text.trim_start_matches('\u{feff}'))
-                    .map_err(|_| UnitError::new(&path, "is not a valid YAML mapping"))?;
+                base::yaml::parse(text.trim_start_matches('\u{feff}'))
+                    .ok()
+                    .and_then(|value| serde_json::from_value(value).ok())
+                    .ok_or_else(|| UnitError::new(&path, "is not a valid YAML mapping"))?;
             for (key, value) in entries.unwrap_or_default() {
                 let value = match value {
                     Value::String(text) => text,

@@ -56,10 +56,8 @@ pub fn catalogue() -> Result<&'static Catalogue, &'static CatalogueError> {
     CATALOGUE.get_or_init(Catalogue::read).as_ref()
 }
 
-/// By way of JSON's values: a reader of YAML for every type of the catalogue would be a tenth of a
-/// megabyte in each program.
 fn from_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
-    let value: serde_json::Value = serde_saphyr::from_str(text).map_err(|e| e.to_string())?;
+    let value: serde_json::Value = base::yaml::parse(text).map_err(|e| e.to_string())?;
     serde_json::from_value(value).map_err(|e| e.to_string())
 }
 

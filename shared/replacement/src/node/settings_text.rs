@@ -87,7 +87,7 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
 }
 
 fn mapping(text: &str) -> Result<Map<String, Value>, NotEditable> {
-    match serde_saphyr::from_str::<Value>(text) {
+    match base::yaml::parse(text) {
         Ok(Value::Object(map)) => Ok(map),
         Ok(_) => Err(NotEditable::NotAMapping {
             why: "there is something else in it".to_owned(),

@@ -56,8 +56,10 @@ pub async fn fetch(program: &str, exec: ExecConfig, user: &mut AuthInfo) -> Resu
         return Err(format!("{PLUGIN} {}", exit_reason(&output)));
     }
     let empty = || format!("{PLUGIN} returned no credentials");
-    let ExecCredential { status } =
-        serde_saphyr::from_slice(&output.stdout).map_err(|_| empty())?;
+    let ExecCredential { status } = base::yaml::parse(&String::from_utf8_lossy(&output.stdout))
+        .ok()
+        .and_then(|value| serde_json::from_value(value).ok())
+        .ok_or_else(empty)?;
     match status.client_certificate_data.zip(status.client_key_data) {
         Some((certificate, key)) if !key.is_empty() => {
             user.client_certificate_data = Some(STANDARD.encode(certificate));

@@ -25,7 +25,7 @@ pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellComma
     if one_list {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
-    let read = |text: &str| serde_saphyr::from_str::<Value>(text).ok();
+    let read = |text: &str| base::yaml::parse(text).ok();
     let wanted = read(&manifest.text).map(|value| with_words(value, manifest, &after));
     let (old, list) = if one_list {
         (&before.entrypoint, &after.entrypoint)

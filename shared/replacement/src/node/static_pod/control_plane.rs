@@ -120,7 +120,7 @@ impl ControlPlane<'_> {
     /// The kubelet's certificates, which stay in memory.
     async fn credentials(&self) -> Option<TlsMaterial> {
         let text = self.machine.read_text(names::KUBELET).await.ok()?;
-        let config: Value = serde_saphyr::from_str(&text).ok()?;
+        let config: Value = base::yaml::parse(&text).ok()?;
         let (cluster, user) = (
             &config["clusters"][0]["cluster"],
             &config["users"][0]["user"],

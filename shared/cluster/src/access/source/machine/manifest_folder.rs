@@ -28,7 +28,7 @@ pub fn parse(name: &str, text: &str) -> Option<ManifestFile> {
     if !name.starts_with("etcd") {
         return None;
     }
-    let problem = match serde_saphyr::from_str::<serde_json::Value>(text) {
+    let problem = match base::yaml::parse(text) {
         // A backup's pod, say, is nobody's business; kubeadm's own file must be etcd's.
         Ok(value) if name != "etcd.yaml" && is_pod(&value) => return None,
         Ok(value) if value.is_null() => "it is empty".to_owned(),
