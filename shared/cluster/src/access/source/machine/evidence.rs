@@ -106,7 +106,36 @@ pub async fn processes(
         }
         found.push(service);
     }
+    if found.is_empty() && !is_static_pod {
+        found.extend(journal_only(machine, installation).await);
+    }
     found
+}
+
+/// The journal can still be read when systemd itself does not respond.
+async fn journal_only(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Option<ProcessObservation> {
+    let usual = match installation.distribution {
+        Some(Distribution::K3s) => "k3s",
+        _ => "etcd",
+    };
+    let name = installation.unit.as_deref().unwrap_or(usual);
+    let log = journal_tail(machine, name).await?;
+    // If systemd responds, this journal belongs to a unit that does not run the member.
+    Unit::list(machine, &[name]).await.err()?;
+    let state = (
+        ProcessState::Unknown,
+        "Unknown, because systemd is not responding".to_owned(),
+    );
+    Some(process(
+        machine,
+        name,
+        state,
+        &installation.config,
+        Some(log),
+    ))
 }
 
 /// The installation's systemd unit, with its journal.
