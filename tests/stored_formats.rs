@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use cluster::access::Topology;
 use diagnosis::model::MetricSample;
 use replacement::journal::{Entry, JOURNAL, definition_in, load_all};
-use replacement::node_view::{LockHolder, RunRecord};
+use replacement::node_view::{LockHolder, RunRecord, Saved};
 use serde_json::Value;
 
 fn fixture(name: &str) -> PathBuf {
@@ -78,4 +78,12 @@ fn the_caches_are_read() {
         3
     );
     parse_whole::<MetricSample>(&first("cache/metrics"));
+}
+
+/// First written by commit d8acf73.
+#[test]
+fn the_definition_of_a_systemd_member_is_read() {
+    let saved: Saved = parse_whole(&read(fixture("../format-service/definition.json")));
+    assert_eq!(saved.name, "etcd.service");
+    assert_eq!(saved.definition["guarded"], false);
 }
