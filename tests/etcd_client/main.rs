@@ -26,7 +26,7 @@ use sha2::{Digest as _, Sha256};
 
 #[tokio::test]
 async fn both_clients_agree_on_etcd_3_4() {
-    compare(&EtcdRelease::Bookworm).await;
+    compare(&EtcdRelease::default()).await;
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use lab::setup::EtcdBinaries;
+use lab::setup::{EtcdBinaries, EtcdRelease};
 use lab::{Leash, Output, PATIENCE, user_command};
 use serde_json::Value;
 
@@ -139,8 +139,9 @@ pub fn step(name: &str, done: bool) -> String {
 
 /// The flag that supplies a restore tool, which etcd 3.4.23 lacks.
 pub fn etcdutl() -> String {
-    let binaries = EtcdBinaries::of(&"3.5.16".parse().unwrap()).unwrap();
-    format!("--etcdutl={}", binaries.etcdutl.unwrap().display())
+    let of = |release| EtcdBinaries::of(&release).unwrap().etcdutl;
+    let path = of(EtcdRelease::default()).or_else(|| of(EtcdRelease::Trixie));
+    format!("--etcdutl={}", path.unwrap().display())
 }
 
 /// Overwrites every page of a stopped member's database except the two meta pages.

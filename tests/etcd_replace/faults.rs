@@ -20,6 +20,9 @@ const WITHOUT_MEMBER_NAME: &[&str] = &[
     "quorum-lost",
 ];
 
+/// From etcd 3.5 on, bbolt notices these faults earlier, when it checks the id of the page.
+const FOUND_BY_PAGE_ID: &[&str] = &["page_oob", "page_zeroed"];
+
 /// Defines one test for each `fault: top finding, [further checks];`.
 macro_rules! faults {
     ($($fault:ident: $finding:literal, [$($check:path),*];)*) => {
@@ -71,6 +74,11 @@ faults! {
 }
 
 fn break_and_diagnose(stand: &Stand, fault: &str, finding: &str) {
+    let checks_page_ids = !stand.lab.binaries().version.starts_with("3.4.");
+    let finding = match checks_page_ids && FOUND_BY_PAGE_ID.contains(&fault) {
+        true => "db-pageid",
+        false => finding,
+    };
     let fault = Fault::named(&fault.replace('_', "-")).unwrap();
     stand.lab.break_(fault, TARGET).unwrap();
     let flags = stand.lab.endpoint_flags();
@@ -169,12 +177,9 @@ fn etcd_3_5_16_is_diagnosed() {
     let all = std::env::var("ETCD_FAULTS").is_ok_and(|which| which == "all");
     let mut scenarios = Scenarios::default();
     for &(fault, finding) in FINDINGS {
-        let finding = match fault {
-            "page_oob" | "page_zeroed" => "db-pageid",
-            _ if all => finding,
-            _ => continue,
-        };
-        scenarios.run(fault, || break_and_diagnose(&stand_3_5(), fault, finding));
+        if all || FOUND_BY_PAGE_ID.contains(&fault) {
+            scenarios.run(fault, || break_and_diagnose(&stand_3_5(), fault, finding));
+        }
     }
     scenarios.end();
 }

@@ -24,7 +24,7 @@ pub struct EtcdSpec {
 impl Default for EtcdSpec {
     fn default() -> Self {
         Self {
-            release: EtcdRelease::Bookworm,
+            release: EtcdRelease::default(),
             members: 3,
             image: Image::Shell,
             flags: Vec::new(),
