@@ -23,6 +23,7 @@ mod on_node;
 mod outages;
 mod refusals;
 mod rights;
+mod ssh_drops;
 mod stand;
 mod workstation;
 
@@ -81,6 +82,7 @@ fn an_interrupted_replacement_is_rolled_back_or_resumed() {
         Ok("steps") => every_step::all(),
         Ok("faults") => every_fault::all(),
         Ok("outages") => outages::all(),
+        Ok("ssh-drops") => ssh_drops::all(),
         Ok("waits") => long_waits::all(),
         Ok(other) => panic!("{SOAK} names no matrix: {other}"),
         Err(_) => {

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
+pub use lab::Output;
 use lab::fault::Fault;
 use lab::{KubeletEndpoint, Lab, LabSpec, Leash, OF_THE_MACHINE, PATIENCE, Run, SharedLab, until};
 use serde_json::Value;
@@ -28,14 +29,6 @@ pub const OURS: &str = "app.kubernetes.io/managed-by=kubectl-etcd";
 
 /// Names the matrix that `cargo xtask soak` runs instead of the chained interruptions.
 pub const SOAK: &str = "ETCD_KUBEADM_SOAK";
-
-/// What a plugin did.
-#[derive(Debug)]
-pub struct Output {
-    pub code: Option<i32>,
-    pub stdout: String,
-    pub stderr: String,
-}
 
 /// The built etcd-replace.
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -144,19 +137,8 @@ impl Stand {
 
     /// A program with a home of its own and only this kubeconfig.
     pub fn command(&self, program: &Path, kubeconfig: &Path, words: &[&str]) -> Command {
-        let mut command = Command::new(program);
-        for (name, _) in std::env::vars() {
-            let names_a_cluster = ["ETCDCTL_", "DOCKER_", "KUBE", "XDG_"];
-            if names_a_cluster.iter().any(|p| name.starts_with(p)) {
-                command.env_remove(name);
-            }
-        }
-        command
-            .args(words)
-            .args([Path::new("--kubeconfig"), kubeconfig])
-            .env("HOME", self.home.path())
-            .env("NO_COLOR", "1")
-            .stdin(Stdio::null());
+        let mut command = lab::user_command(program, self.home.path());
+        command.args(words).arg("--kubeconfig").arg(kubeconfig);
         if self.has_certificate {
             command.args(self.certificate_flags());
         }
@@ -273,12 +255,7 @@ impl Stand {
 
     /// Every member answers and holds the same data, and nothing of ours is left.
     pub fn assert_whole(&self) {
-        self.lab.wait_healthy(PATIENCE).unwrap();
-        let members = self.lab.member_list(0).unwrap();
-        assert_eq!(members.len(), self.lab.members().len(), "{members:?}");
-        let hashes = self.lab.hashes().unwrap();
-        let are_equal = hashes.windows(2).all(|pair| pair[0] == pair[1]);
-        assert!(are_equal, "{hashes:?}");
+        self.lab.assert_consistent();
         self.assert_no_helpers();
     }
 
@@ -348,10 +325,5 @@ pub fn served(ask: impl Fn() -> Run) -> String {
 
 /// Runs to the end.
 pub fn run(command: &mut Command) -> Output {
-    let output = command.output().unwrap();
-    Output {
-        code: output.status.code(),
-        stdout: String::from_utf8(output.stdout).unwrap(),
-        stderr: String::from_utf8(output.stderr).unwrap(),
-    }
+    Output::of(command)
 }

@@ -100,7 +100,7 @@ fn shell(stand: &Stand, line: &str) -> Output {
 }
 
 /// Closes etcd's ports to this machine while `work` runs. After a panic, healing opens them again.
-fn behind_firewall<T>(stand: &Stand, work: impl FnOnce() -> T) -> T {
+pub fn behind_firewall<T>(stand: &Stand, work: impl FnOnce() -> T) -> T {
     let source = stand.lab.network().host().to_string();
     let rule = |action: &str| {
         for node in stand.lab.nodes() {

@@ -100,7 +100,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,ssh,rehearsal,systemd,k3s",
+            "nospace,three-of-five,learner,single,auth,lost,full-disk,ssh,rehearsal,systemd,k3s",
         )],
     },
     Entry {
@@ -158,6 +158,12 @@ pub const ENTRIES: &[Entry] = &[
         what: "Ctrl-C and kill -9 in every step of a replacement, through the API and on the node",
         cargo: KUBEADM,
         env: &[("ETCD_KUBEADM_SOAK", "steps")],
+    },
+    Entry {
+        name: "kubeadm-ssh-drops",
+        what: "a replacement through a jump host whose ssh connections are killed at each step",
+        cargo: KUBEADM,
+        env: &[("ETCD_KUBEADM_SOAK", "ssh-drops")],
     },
     Entry {
         name: "kubeadm-faults",
