@@ -25,6 +25,8 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("single-member", false, scenarios::single_member),
     ("authentication", false, scenarios::authentication),
     ("lost-midway", false, scenarios::machine_lost_midway),
+    ("lost-first", false, scenarios::first_member_lost),
+    ("full-disk", false, scenarios::full_disk),
     ("ssh", false, scenarios::over_ssh),
     ("rehearsal", false, scenarios::rehearsal),
     ("systemd", false, platforms::systemd),

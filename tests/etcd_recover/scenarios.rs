@@ -255,6 +255,41 @@ pub fn machine_lost_midway() {
     outage.assert_recovered(&[0, 2], &keys);
 }
 
+/// The only member of the new cluster is destroyed, together with the only sound database.
+pub fn first_member_lost() {
+    let outage = Outage::new();
+    let (user, first) = (&outage.user, outage.name(0));
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[1, 2]);
+    user.kill_at(&["recover", "--yes", &etcdutl()], &step("start", true));
+    outage.kill(&[0]);
+    outage.power_off(&[0]);
+    user.expect(&["resume"], 1, "roll back and recover again");
+    user.expect(&["rollback", "--yes"], 3, "too-late");
+    let output = user.expect(&["rollback", "--yes", "--destroyed", &first], 0, "are lost");
+    let words = output
+        .stderr
+        .split(' ')
+        .skip_while(|word| *word != "--snapshot");
+    let report = user.recover(&words.take(4).collect::<Vec<_>>());
+    assert_eq!(report["loss"]["kind"], "unknown");
+    outage.assert_recovered(&[1, 2], &keys);
+}
+
+pub fn full_disk() {
+    let outage = Outage::new();
+    outage
+        .lab
+        .break_(lab::fault::Fault::named("disk-full").unwrap(), 1)
+        .unwrap();
+    outage.kill(&[0, 1, 2]);
+    outage.corrupt(&[0, 2]);
+    outage
+        .user
+        .expect(&["recover", "--yes", &etcdutl()], 3, "free some space");
+    assert_eq!(outage.user.run_directory(), None);
+}
+
 /// One address is enough, even when the new member list no longer leads to the other nodes.
 pub fn over_ssh() {
     let mut outage = Outage::new();

@@ -15,6 +15,7 @@ mod plan;
 mod programs;
 mod record;
 mod restore;
+mod rollback;
 mod run;
 mod session;
 mod workspace;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Carries a recovery out, and rolls it back.
+//! Carries a recovery out.
 //!
 //! Until the new cluster starts, a resumed run begins again at the first step. The members may
 //! have run in the meantime, so nothing that was derived from their files is reused.
@@ -12,11 +12,10 @@ use base::error::ShownError;
 use diagnosis::model::{ClusterId, Refusal, RefusalId};
 use diagnosis::recovery::{Loss, Role};
 use futures_util::future::join_all;
-use jiff::Timestamp;
 use replacement::journal::{Event, Journal, Outcome, definition_in};
 use replacement::node::{NewStart, Saved};
 use replacement::node_view::RuntimeState;
-use replacement::run::{StopFlag, stamp};
+use replacement::run::StopFlag;
 use replacement::steps::StepFailure;
 use serde::Serialize;
 
@@ -68,7 +67,7 @@ impl Recovery {
             furthest: None,
         })?;
         let result = self.run_steps().await;
-        if matches!(result, Err(StepFailure::Refused(_))) && self.can_roll_back() {
+        if matches!(result, Err(StepFailure::Refused(_))) && !self.has_started() {
             self.undo(Outcome::Refused).await?;
         }
         result
@@ -76,11 +75,12 @@ impl Recovery {
 
     /// Continues an interrupted recovery.
     pub async fn resume(&mut self) -> Result<Report, StepFailure> {
-        if self.can_roll_back() {
+        if !self.has_started() {
             self.undo_swap().await?;
             self.prepare(&mut Plan::default()).await?;
         } else {
             self.hold_again().await?;
+            self.check_first_is_reachable()?;
         }
         self.run_steps().await
     }
@@ -88,11 +88,6 @@ impl Recovery {
     /// Whether the journal is open, so that the recovery must be resumed or rolled back.
     pub fn is_unfinished(&self) -> bool {
         self.journal.is_some()
-    }
-
-    /// Whether the new cluster has never been started.
-    pub fn can_roll_back(&self) -> bool {
-        self.record.step < Step::Start
     }
 
     async fn run_steps(&mut self) -> Result<Report, StepFailure> {
@@ -279,59 +274,6 @@ impl Recovery {
         Ok(())
     }
 
-    /// Puts every member back as it was found.
-    pub async fn roll_back(&mut self) -> Result<(), StepFailure> {
-        if !self.can_roll_back() {
-            return refuse(Refusal::new(
-                RefusalId::TooLate,
-                "the new cluster has been started and may have accepted writes",
-                "resume the recovery instead. The old data is still on the nodes",
-            ));
-        }
-        self.undo(Outcome::RolledBack).await
-    }
-
-    async fn undo(&mut self, outcome: Outcome) -> Result<(), StepFailure> {
-        self.undo_swap().await?;
-        for (position, node) in self
-            .nodes()
-            .filter(|(_, node)| node.is_locked_by(&self.holder.run))
-        {
-            if let Some(saved) = self.saved(position)? {
-                node.manager.restore(&saved).await?;
-            }
-            node.manager.release().await?;
-        }
-        self.check_none_was_lost()?;
-        Ok(self.finish(outcome)?)
-    }
-
-    /// Gives the first member its old data back, and removes the scratch directory.
-    async fn undo_swap(&mut self) -> Result<(), StepFailure> {
-        self.refresh_nodes().await?;
-        let is_gone = self.first().node.is_none() && self.is_destroyed(self.first());
-        if self.record.step == Step::Swap && !is_gone {
-            let (node, workspace) = self.first().reached()?;
-            if self.has_new_data(node) {
-                // It is kept, because somebody may have started it by hand and written to it.
-                node.manager.stop().await?;
-                node.manager.set_aside(&stamp(Timestamp::now())).await?;
-            }
-            let old = workspace.places.beside(&self.old_data());
-            if workspace.metadata(&old).await?.is_some() {
-                workspace
-                    .helper(&["rename", &old, &workspace.places.member()])
-                    .await?;
-            }
-        }
-        if let Some(workspace) = &self.first().workspace {
-            workspace.remove_scratch().await?;
-        }
-        self.record.step = Step::Lock;
-        self.store()?;
-        Ok(self.refresh_nodes().await?)
-    }
-
     /// Fails if a node that this run has stopped is now unreachable.
     pub(crate) fn check_none_was_lost(&self) -> Result<(), ShownError> {
         let lost = self.members.iter().find(|member| {
@@ -374,7 +316,7 @@ impl Recovery {
         })
     }
 
-    fn old_data(&self) -> String {
+    pub(crate) fn old_data(&self) -> String {
         format!("member.before-{}", self.record.stamp)
     }
 
@@ -459,7 +401,7 @@ impl Recovery {
             .map_or(Ok(()), |journal| journal.write(event))?)
     }
 
-    fn finish(&mut self, outcome: Outcome) -> Result<(), ShownError> {
+    pub(crate) fn finish(&mut self, outcome: Outcome) -> Result<(), ShownError> {
         self.write(Event::Finished { outcome })?;
         self.journal = None;
         Ok(())

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Rolls a recovery back.
+
+use base::error::ShownError;
+use base::shell::quote;
+use diagnosis::model::{Refusal, RefusalId};
+use jiff::Timestamp;
+use replacement::journal::Outcome;
+use replacement::run::stamp;
+use replacement::steps::StepFailure;
+
+use crate::plan::{refuse, rejoins};
+use crate::record::Step;
+use crate::session::Recovery;
+
+impl Recovery {
+    /// Whether the new cluster may have accepted writes.
+    pub(crate) fn has_started(&self) -> bool {
+        self.record.step >= Step::Start
+    }
+
+    /// Whether the new cluster was never started, or was destroyed with its only member.
+    pub fn can_roll_back(&self) -> bool {
+        !self.has_started()
+            || (self.is_only_member_unreachable() && self.is_destroyed(self.first()))
+    }
+
+    /// Whether the first member is unreachable while all others still have their old data in place.
+    fn is_only_member_unreachable(&self) -> bool {
+        let mut others = self.members.iter().filter(|member| {
+            member.record.address.is_some() && member.name() != self.first().name()
+        });
+        self.is_first_unreachable()
+            && others.all(|member| {
+                member.node.as_ref().is_some_and(|node| {
+                    node.view.data.identity.is_some() && !self.has_new_data(node)
+                })
+            })
+    }
+
+    fn is_first_unreachable(&self) -> bool {
+        let seen = self.first().seen(&self.observation);
+        self.first().node.is_none()
+            && !seen.is_some_and(|seen| seen.answered() || seen.peer_tls.value().is_some())
+    }
+
+    /// The other members join through the first one, so waiting without it would be pointless.
+    pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
+        let has_joins = self
+            .members
+            .iter()
+            .any(|member| rejoins(member) && !member.record.has_joined);
+        if !has_joins || !self.is_first_unreachable() {
+            return Ok(());
+        }
+        let name = self.first().name();
+        let error = ShownError::failed(format!(
+            "{name}, the first member of the new cluster, is unreachable"
+        ))
+        .hinted("Bring its node back, then resume.");
+        Err(error.hinted(match self.is_only_member_unreachable() {
+            true => format!("If that machine is permanently lost, roll back and recover again:\n  {} --destroyed {}", self.command("rollback"), quote(name)),
+            false => format!(
+                "If that machine is permanently lost, continue by hand. The recovered data is in \"{}\", and a member that has joined may have newer writes.\n  kubectl etcd-health explain quorum-lost",
+                self.data()?.snapshot.display()
+            ),
+        }))
+    }
+
+    /// Puts every member back as it was found.
+    pub async fn roll_back(&mut self) -> Result<(), StepFailure> {
+        if !self.can_roll_back() {
+            return refuse(Refusal::new(
+                RefusalId::TooLate,
+                "the new cluster has been started and may have accepted writes",
+                "resume the recovery instead. The old data is still on the nodes",
+            ));
+        }
+        self.undo(Outcome::RolledBack).await?;
+        if self.has_started() {
+            let name = self.first().name();
+            let snapshot = quote(&self.data()?.snapshot.to_string_lossy());
+            let command = format!("recover --snapshot {snapshot} --destroyed {}", quote(name));
+            self.printer.warning(&format!(
+                "any writes that {name} accepted after the restore are lost. To restore the recovered data on the other members, run:\n  {}",
+                self.options.command(&command)
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn undo(&mut self, outcome: Outcome) -> Result<(), StepFailure> {
+        if !self.has_started() {
+            self.undo_swap().await?;
+        }
+        for (position, node) in self
+            .nodes()
+            .filter(|(_, node)| node.is_locked_by(&self.holder.run))
+        {
+            if let Some(saved) = self.saved(position)? {
+                node.manager.restore(&saved).await?;
+            }
+            node.manager.release().await?;
+        }
+        self.check_none_was_lost()?;
+        Ok(self.finish(outcome)?)
+    }
+
+    /// Gives the first member its old data back, and removes the scratch directory.
+    pub(crate) async fn undo_swap(&mut self) -> Result<(), StepFailure> {
+        self.refresh_nodes().await?;
+        let is_gone = self.first().node.is_none() && self.is_destroyed(self.first());
+        if self.record.step == Step::Swap && !is_gone {
+            let (node, workspace) = self.first().reached()?;
+            if self.has_new_data(node) {
+                // It is kept, because somebody may have started it by hand and written to it.
+                node.manager.stop().await?;
+                node.manager.set_aside(&stamp(Timestamp::now())).await?;
+            }
+            let old = workspace.places.beside(&self.old_data());
+            if workspace.metadata(&old).await?.is_some() {
+                workspace
+                    .helper(&["rename", &old, &workspace.places.member()])
+                    .await?;
+            }
+        }
+        if let Some(workspace) = &self.first().workspace {
+            workspace.remove_scratch().await?;
+        }
+        self.record.step = Step::Lock;
+        self.store()?;
+        Ok(self.refresh_nodes().await?)
+    }
+}
