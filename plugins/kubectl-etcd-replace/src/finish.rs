@@ -81,7 +81,7 @@ pub async fn carry_out(session: &Session, printer: Printer, named: &str) -> Resu
                 done,
                 context.facts.snapshot.clone(),
                 context.api_server.clone(),
-                still_broken(session, &context.state),
+                context.state.clone(),
             )
         },
     )
@@ -91,8 +91,8 @@ pub async fn carry_out(session: &Session, printer: Printer, named: &str) -> Resu
             say_resume(session, printer);
             Ok(exit::STOPPED)
         }
-        Some((Ok(()), snapshot, api_server, broken)) => {
-            report(session, printer, began, snapshot, api_server, &broken)?;
+        Some((Ok(()), snapshot, api_server, end)) => {
+            report(session, printer, began, snapshot, api_server, &end)?;
             Ok(exit::DONE)
         }
         Some((Err(ended), ..)) => Ok(failed(session, printer, ended)),
@@ -141,15 +141,24 @@ fn say_failed(printer: Printer, step: StepId, error: &ShownError) {
     printer.error(&shown);
 }
 
-/// Says how an unfinished run goes on.
+/// Prints how to continue. A rollback is offered only while it can still restore the old member.
 pub fn say_resume(session: &Session, printer: Printer) {
-    let name = &session.state.target.name;
-    printer.warning(&format!(
-        "the replacement of \"{name}\" is not finished. To resume it:\n  {}\nTo roll it back:\n  \
-         {}",
-        session.options.resume_command(name),
-        session.options.rollback_command(name)
-    ));
+    let (name, options) = (&session.state.target.name, &session.options);
+    let mut text = format!(
+        "the replacement of \"{name}\" is not finished. To resume it:\n  {}",
+        options.resume_command(name)
+    );
+    let runs = options
+        .runs()
+        .and_then(|runs| load_all(&runs))
+        .unwrap_or_default();
+    if !runs
+        .iter()
+        .any(|run| run.run == session.run && run.furthest > Some(StepId::Remove))
+    {
+        text += &format!("\nTo roll it back:\n  {}", options.rollback_command(name));
+    }
+    printer.warning(&text);
 }
 
 /// Shows what stands against it, and where a run is unfinished, how that one goes on: its member may still be
@@ -174,8 +183,11 @@ fn report(
     began: Instant,
     snapshot: Option<PathBuf>,
     api_server: Option<Result<String, String>>,
-    broken: &[String],
+    end: &ReplacementState,
 ) -> Result<(), ShownError> {
+    let broken = still_broken(session, end);
+    // RKE2 and k3s join under a new name.
+    let name = end.entry().map_or(&end.target.name, |entry| &entry.name);
     let runs = load_all(&runs_folder()?)?;
     let run = runs.iter().find(|run| run.run == session.run);
     // Who went on without a comparison may not have got one at the end, either.
@@ -195,8 +207,11 @@ fn report(
         session.state.target.name,
         began.elapsed().as_secs_f64()
     );
+    if *name != session.state.target.name {
+        text += &format!("  new name: {name}\n");
+    }
     if let Some(run) = run {
-        if let (Some(old), Some(new)) = (run.old_id, run.added) {
+        if let (Some(old), Some(new)) = (run.old_id, end.entry().map(|entry| entry.id)) {
             text.push_str(&format!("  old id {old}, new id {new}\n"));
         }
         for (_, to) in &run.set_aside {
@@ -212,7 +227,7 @@ fn report(
     }
     text.push_str(&format!(
         "To delete the old data once you no longer need it:\n  {}",
-        session.options.cleanup_command(&session.state.target.name)
+        session.options.cleanup_command(name)
     ));
     if !broken.is_empty() {
         text += &format!(

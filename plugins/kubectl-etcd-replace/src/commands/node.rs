@@ -65,12 +65,16 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
             run.who
         ));
     }
-    let plan = plan(
+    let mut plan = plan(
         &session.state,
         &session.facts,
         &session.options,
         session.node.as_ref(),
     );
+    // Without the manual commands, the plan and the question fit on one screen.
+    if !args.dry_run {
+        plan.steps.iter_mut().for_each(|step| step.commands.clear());
+    }
     match args.output {
         Format::Text => printer.data(&in_own_words(&show::plan_text(&plan, printer))),
         format => show::data(printer, format, &plan)?,
