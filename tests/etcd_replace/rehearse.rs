@@ -191,7 +191,7 @@ fn ctrl_c_in_the_middle_leaves_nothing() {
         let code = child.wait().unwrap().code();
         let said = said.join().unwrap();
         assert_eq!(code, Some(5), "{said}");
-        assert!(said.contains("removing what the rehearsal made"), "{said}");
+        assert!(said.contains("removing the rehearsal's cluster"), "{said}");
         assert_eq!(before, belongings(&stand), "{said}");
     }
     stand.lab.only_looked();

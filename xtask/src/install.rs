@@ -72,7 +72,7 @@ impl Install {
         ));
         if !is_system(&prefix) {
             printer.note(&format!(
-                "zsh looks there once \"{}\" is in its fpath",
+                "for zsh, add \"{}\" to fpath",
                 share.join("zsh/site-functions").display()
             ));
         }
@@ -118,7 +118,7 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
     std::env::home_dir()
         .map(|home| home.join(".local"))
         .ok_or_else(|| {
-            ShownError::usage("the home folder is not known").hinted("give `--prefix DIR`")
+            ShownError::usage("cannot find the home directory").hinted("give `--prefix DIR`")
         })
 }
 
@@ -145,7 +145,7 @@ fn build(printer: Printer) -> Result<PathBuf, ShownError> {
     if status.success() {
         Ok(root().join("target/release"))
     } else {
-        Err(ShownError::failed("the programs do not build").hinted("see cargo's output above"))
+        Err(ShownError::failed("the build failed").hinted("see cargo's output above"))
     }
 }
 
@@ -241,7 +241,7 @@ fn docker_plugin(prefix: &Path, bin: &Path, printer: Printer) {
         Err(error) => error.to_string(),
     };
     printer.warning(&format!(
-        "`docker inspectrun` is not installed, all else is: {why}"
+        "`docker inspectrun` is not installed, but everything else is: {why}"
     ));
 }
 

@@ -27,19 +27,19 @@ pub struct ReplaceArgs {
     /// How to reach etcd and the engines.
     #[command(flatten)]
     pub access: access::args::AccessArgs,
-    /// Where the snapshot goes (default: kubectl-etcd/snapshots in the XDG state folder)
-    #[arg(long, value_name = "FOLDER", help_heading = "Replacement")]
+    /// Save the snapshot in this directory (default: kubectl-etcd/snapshots in the XDG state directory)
+    #[arg(long, value_name = "DIRECTORY", help_heading = "Replacement")]
     pub snapshot_dir: Option<PathBuf>,
-    /// Move the old data to this folder of the node, on another disk: it is copied, compared, and only then removed where it was
-    #[arg(long, value_name = "FOLDER", value_parser = folder_of_node, help_heading = "Replacement")]
+    /// Move the old data to this directory on another disk of the node. The original is deleted only after the copy is verified
+    #[arg(long, value_name = "DIRECTORY", value_parser = folder_of_node, help_heading = "Replacement")]
     pub aside_dir: Option<String>,
-    /// Add a voter even where a learner could be added
+    /// Add the new member as a voter instead of a learner
     #[arg(long, help_heading = "Replacement")]
     pub no_learner: bool,
     /// Also remove this broken member, because etcd before 3.5.30 and 3.6.11 adds no member while another is down. Its data is kept; replace it next (repeatable)
     #[arg(long, value_name = "MEMBER", help_heading = "Replacement")]
     pub also_remove: Vec<String>,
-    /// Use this program on the node instead of the built-in one
+    /// Run this helper binary on the node instead of the built-in one
     #[arg(long, value_name = "FILE", help_heading = "Replacement")]
     pub helper_binary: Option<PathBuf>,
     /// How long to wait for the new member to be in sync, such as 90s or 30m
@@ -124,7 +124,8 @@ fn folder_of_node(text: &str) -> Result<String, String> {
     let is_plain = parts.all(|part| !matches!(part, "" | "." | ".."));
     if !folder.starts_with('/') || !is_plain {
         return Err(
-            "it has to be the full path of a directory on the node, such as /mnt/backup".to_owned(),
+            "it must be the absolute path of a directory on the node, such as /mnt/backup"
+                .to_owned(),
         );
     }
     Ok(folder.to_owned())

@@ -47,7 +47,7 @@ pub async fn typed() -> Result<String, ShownError> {
     });
     tokio::select! {
         line = line => Ok(line.unwrap_or_default()),
-        () = stopped() => Err(interrupted("stopped by Ctrl-C instead of an answer")),
+        () = stopped() => Err(interrupted("stopped by Ctrl-C at the prompt")),
     }
 }
 
@@ -57,12 +57,12 @@ pub async fn tidy_up(printer: Printer) {
         failed = remove_helper_containers() => {
             for (object, error) in failed {
                 printer.warning(&format!(
-                    "{object} could not be removed: {error}; it ends by itself within the hour"
+                    "{object} could not be removed: {error}; it exits within an hour"
                 ));
             }
         }
         () = stopped() => printer.warning(
-            "a helper container (label io.kubectl-etcd.run) may be left; it ends by itself"
+            "a helper container (label io.kubectl-etcd.run) may remain until it times out"
         ),
     }
     let slow = async {
@@ -70,8 +70,7 @@ pub async fn tidy_up(printer: Printer) {
         printer.note("removing the helper pod from its node");
         std::future::pending::<()>().await;
     };
-    let left = "it ends by itself within the hour; by hand: `kubectl delete` it, with its ConfigMap \
-                of the same name";
+    let left = "it exits within an hour. To remove it now, delete the pod and the ConfigMap of the same name";
     tokio::select! {
         () = slow => {}
         failed = remove_all() => {

@@ -29,7 +29,7 @@ pub fn plan(plan: &Plan) -> String {
     );
     let _ = writeln!(
         out,
-        "Where it is: {}. Now: {}.",
+        "Location: {}. State: {}.",
         plan.place, plan.process_text
     );
     if let Some(words) = &plan.last_words {

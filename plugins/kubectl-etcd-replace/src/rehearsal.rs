@@ -71,12 +71,12 @@ pub async fn hold(stage: &Stage, like: Likeness, wishes: Wishes) -> Result<u8, S
         }
     } else {
         if held.is_none() {
-            printer.note("stopped: removing what the rehearsal made");
+            printer.note("stopped: removing the rehearsal's cluster");
         }
         tokio::select! {
             done = tear_down(stage, folder, &id) => done?,
             () = stopped() => {
-                printer.warning("not everything of the rehearsal is removed: the next one does it");
+                printer.warning("the cleanup is incomplete; the next rehearsal will finish it");
             }
         }
     }
@@ -205,7 +205,7 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
             continue;
         };
         printer.warning(&format!(
-            "the rehearsal {id} was killed before it removed what it made: removing that first"
+            "the rehearsal {id} was killed before it cleaned up; removing its cluster first"
         ));
         tear_down(stage, folder, &id).await?;
     }
@@ -217,7 +217,7 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
     }
     for id in found.unknown {
         printer.warning(&format!(
-            "the rehearsal {id} on {} was not begun by you on this machine, and is left alone",
+            "the rehearsal {id} on {} was not started by you on this machine, and is left alone",
             engine.host()
         ));
         for command in remove_by_hand(engine, &id) {

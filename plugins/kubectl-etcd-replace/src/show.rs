@@ -17,7 +17,7 @@ use crate::plain;
 /// `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text
     #[default]
     Text,
     /// The data as JSON
@@ -131,7 +131,7 @@ pub fn rehearsal(printer: Printer, format: Format, report: &Report) -> Result<()
         report.replacement_seconds
     );
     text.push_str(&format!(
-        "  {:>11}  {:.1} s (making, filling and breaking the cluster)\n",
+        "  {:>11}  {:.1} s (creating, filling and corrupting the cluster)\n",
         "preparation", report.preparation_seconds
     ));
     for step in &report.steps {
@@ -143,7 +143,7 @@ pub fn rehearsal(printer: Printer, format: Format, report: &Report) -> Result<()
     }
     if let Some(real) = &report.stands_for {
         text.push_str(&format!(
-            "  the real one: `kubectl etcd-replace plan {real}`\n"
+            "  to plan the real replacement: `kubectl etcd-replace plan {real}`\n"
         ));
     }
     printer.text(text.trim_end());

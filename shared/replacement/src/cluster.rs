@@ -207,7 +207,7 @@ impl Cluster {
             let Some(known) = known.as_ref() else {
                 return Err(EtcdError::BadEndpoint {
                     text: endpoint.to_string(),
-                    why: "the cluster was not looked at yet".to_owned(),
+                    why: "the cluster has not been observed yet".to_owned(),
                 });
             };
             (known.dialer.clone(), known.login.clone())

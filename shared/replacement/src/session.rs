@@ -136,7 +136,7 @@ impl Session {
                 let is_listed = observation.listed().any(|(l, _)| Some(l.id) == old);
                 let rescue = unfinished.as_ref().and_then(|run| rescue(run, is_listed));
                 if let Some(rescue) = rescue.filter(|_| refusal.id == RefusalId::ProcessAbsent) {
-                    refusal.remedy = format!("{rescue}. Else: {}", refusal.remedy);
+                    refusal.remedy = format!("{rescue}. Otherwise: {}", refusal.remedy);
                 }
                 return Ok(Opened::Refused(refusal));
             }
@@ -237,7 +237,7 @@ impl Session {
         if has_gone_on(self.unfinished.as_ref(), known_here.as_ref()) {
             let name = &self.state.target.name;
             return Err(ShownError::refused(format!(
-                "another process has worked on the replacement of \"{name}\" since it was looked at"
+                "another process has worked on the replacement of \"{name}\" since this command checked it"
             ))
             .hinted("run the command again to check the current state"));
         }

@@ -144,7 +144,7 @@ fn process_words(process: ProcessState) -> &'static str {
     match process {
         ProcessState::RunningAsMember => "runs as that member",
         ProcessState::RunningForeign => "runs as another cluster",
-        ProcessState::RunningSilent => "runs and answers nothing",
+        ProcessState::RunningSilent => "runs but does not respond",
         ProcessState::CrashLooping => "crash-loops",
         ProcessState::Stopped => "stopped",
         ProcessState::Absent => "absent",

@@ -231,7 +231,7 @@ fn unknown(observation: &Observation, name: &str) -> ShownError {
     known.dedup();
     let error = ShownError::usage(format!("there is no node or member \"{name}\""));
     if known.is_empty() {
-        return error.hinted("see what is reached with `kubectl etcd-health`");
+        return error.hinted("list the members with `kubectl etcd-health`");
     }
     error.hinted(format!("known are: {}", known.join(", ")))
 }

@@ -23,7 +23,9 @@ pub fn default_target(printer: Printer) -> Result<String, ShownError> {
     } else {
         return Ok(musl);
     };
-    printer.warning(&format!("{missing}: building for {host}, hence not static"));
+    printer.warning(&format!(
+        "{missing}: building for {host}, so the binaries are not static"
+    ));
     Ok(host)
 }
 
@@ -48,7 +50,7 @@ pub fn compiler() -> Result<String, ShownError> {
 }
 
 fn rustc_says(find: impl Fn(&str) -> Option<&str>) -> Result<String, ShownError> {
-    let failed = || ShownError::failed("rustc does not say what it is and builds for");
+    let failed = || ShownError::failed("cannot read the version and host target from `rustc -vV`");
     let output = Command::new("rustc")
         .arg("-vV")
         .output()

@@ -42,12 +42,8 @@ struct Crate {
 /// With the features of this program alone: what the others need beside it in one build is compiled,
 /// and left out when it is linked.
 fn crates(root: &Path, package: &Package, target: &str) -> Result<BTreeSet<Crate>, ShownError> {
-    let failed = || {
-        ShownError::failed(format!(
-            "cargo does not tell the dependencies of {}",
-            package.krate
-        ))
-    };
+    let failed =
+        || ShownError::failed(format!("cannot list the dependencies of {}", package.krate));
     let output = crate::cargo::cargo()
         .current_dir(root)
         .args(["tree", "--locked", "--edges", "normal,no-proc-macro"])

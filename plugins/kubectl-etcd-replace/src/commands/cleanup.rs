@@ -28,7 +28,7 @@ Examples:
 pub struct CleanupArgs {
     /// A Kubernetes node, an etcd member's name or id, or its address
     pub name: String,
-    /// Remove this one without asking, by its full name (can be repeated)
+    /// Delete the item with this full name without asking (can be repeated)
     #[arg(long, value_name = "LEFTOVER")]
     pub confirm: Vec<String>,
     /// The rest.
@@ -123,7 +123,7 @@ fn during_recovery(session: &Session) -> Result<Option<Refusal>, ShownError> {
     }))
 }
 
-/// While anything is unfinished or not well, what was set aside may still be needed.
+/// While anything is unfinished or not well, its old data may still be needed.
 fn not_yet(session: &Session) -> Option<Refusal> {
     let name = &session.state.target.name;
     if session.unfinished.is_some() || session.state.node.lock.is_some() {
@@ -143,7 +143,7 @@ fn not_yet(session: &Session) -> Option<Refusal> {
     (!healthy).then(|| {
         Refusal::new(
             RefusalId::NotHealthy,
-            format!("member \"{name}\" is not healthy: what was set aside may still be needed"),
+            format!("member \"{name}\" is not healthy: its old data may still be needed"),
             "run `kubectl etcd-health` and fix the member first",
         )
         .with([session.options.health_command()])

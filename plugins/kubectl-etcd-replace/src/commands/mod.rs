@@ -26,24 +26,24 @@ use crate::{NAMES, exit};
 pub enum Command {
     /// Replace the member of a node
     Node(node::NodeArgs),
-    /// Show what would be done (the same as `node NAME --dry-run`)
+    /// Show the plan with its equivalent manual commands (the same as `node NAME --dry-run`)
     Plan(plan::PlanArgs),
     /// Restore a cluster that has lost its quorum
     #[command(mut_args(recover::without_node_flags))]
     Recover(recover::RecoverArgs),
     /// Show unfinished replacements and who holds the cluster's lock
     Status(status::StatusArgs),
-    /// Go on with an unfinished replacement
+    /// Resume an interrupted replacement or recovery
     Resume(resume::ResumeArgs),
-    /// Take an unfinished replacement back
+    /// Roll back an unfinished replacement or recovery
     Rollback(rollback::RollbackArgs),
-    /// Show all replacements begun on this machine
+    /// List the replacements and recoveries started on this machine
     History(history::HistoryArgs),
-    /// Remove for good what earlier replacements set aside on a node
+    /// Delete the old data that earlier runs kept on a node
     Cleanup(cleanup::CleanupArgs),
-    /// Do the whole replacement on a disposable cluster on this machine's Docker engine
+    /// Practice on a disposable cluster in the local Docker engine
     Rehearse(rehearse::RehearseArgs),
-    /// Print the completion script of a shell, or install the helper that kubectl asks
+    /// Print a shell completion script, or install completion for kubectl
     #[command(subcommand)]
     Completion(CompletionCommand),
 }

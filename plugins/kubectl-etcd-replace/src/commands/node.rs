@@ -31,7 +31,7 @@ pub struct NodeArgs {
     /// Show the plan and change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub yes: bool,
     /// Output format of the plan, with --dry-run
@@ -90,7 +90,7 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         match ask(printer, &session.state.target.name).await? {
             Consent::Given => {}
             Consent::NotAsked => {
-                printer.note("nothing was changed: there is no terminal to ask on, and no `--yes`");
+                printer.note("nothing was changed. Without a terminal, confirm with `--yes`");
                 return Ok(exit::PLANNED);
             }
             Consent::Denied => {

@@ -26,18 +26,18 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
-    /// The member that the real replacement would be of: a Kubernetes node, a member's name or id, or its address
+    /// The real member whose settings to use: its node name, member name, id or address
     pub name: Option<String>,
-    /// The Docker engine of this machine to do it on (default: docker's own choice)
+    /// The local Docker engine to use (default: the one that docker uses)
     #[arg(long, value_name = "URL", help_heading = "Rehearsal")]
     pub on: Option<String>,
-    /// etcd's image (default: the real member's, else etcd's own)
+    /// The etcd image (default: the real member's image, or the official one)
     #[arg(long, value_name = "IMAGE", help_heading = "Rehearsal")]
     pub image: Option<String>,
-    /// Pull the image where the engine does not have it
+    /// Pull the image if the engine does not have it
     #[arg(long, help_heading = "Rehearsal")]
     pub pull: bool,
-    /// How many members (default: as many as the real cluster, else 3)
+    /// The number of members (default: as many as the real cluster has, or 3)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9), help_heading = "Rehearsal")]
     pub members: Option<u8>,
     /// Load this snapshot of a real cluster
@@ -58,10 +58,10 @@ pub struct RehearseArgs {
     /// Output format
     #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
-    /// Add a voter even where a learner could be added
+    /// Add the new member as a voter instead of a learner
     #[arg(long, help_heading = "Replacement")]
     pub no_learner: bool,
-    /// Use this program on the node instead of the built-in one
+    /// Run this helper binary on the node instead of the built-in one
     #[arg(long, value_name = "FILE", help_heading = "Replacement")]
     pub helper_binary: Option<PathBuf>,
     /// How long to wait for the new member to be in sync, such as 90s or 30m

@@ -14,7 +14,7 @@ use crate::show;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Resume a run that was interrupted on this machine, with its original flags
+  # Resume a run that was interrupted on this machine, with its original access flags
   kubectl etcd-replace resume
   # Take over a replacement that was started on another machine
   kubectl etcd-replace resume node-1 --docker-host ssh://root@{address}";
@@ -23,7 +23,7 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ResumeArgs {
-    /// The member; needed where several replacements are unfinished, or where it was begun on another machine
+    /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,
     /// In a recovery, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]

@@ -24,12 +24,12 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RollbackArgs {
-    /// The member; needed where several replacements are unfinished, or where it was begun on another machine
+    /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,
     /// In a recovery, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub yes: bool,
     /// The rest.

@@ -81,7 +81,7 @@ fn flags_of(run: &Run) -> Result<AccessArgs, ShownError> {
                 run.folder.display()
             ))
             .caused_by(error)
-            .hinted("give them again on the command line")
+            .hinted("pass them again on the command line")
         })
 }
 

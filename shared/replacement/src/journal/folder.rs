@@ -49,7 +49,7 @@ pub enum JournalError {
         path: String,
     },
     /// A file's content.
-    #[error("\"{path}\" is not what this tool wrote: {why}")]
+    #[error("\"{path}\" is damaged or was not written by this tool: {why}")]
     Content {
         /// Path.
         path: String,
@@ -71,7 +71,7 @@ impl Explain for JournalError {
         match self {
             Self::NoHome => Some("set XDG_STATE_HOME to a directory that only you can read".to_owned()),
             Self::Io { .. } => Some(
-                "nothing is changed without a journal: make room, or set XDG_STATE_HOME to another directory".to_owned(),
+                "nothing is changed without a journal: free some space, or set XDG_STATE_HOME to another directory".to_owned(),
             ),
             _ => None,
         }

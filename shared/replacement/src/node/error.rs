@@ -26,7 +26,7 @@ pub enum NodeError {
         why: String,
     },
     /// Not even a small file can be written beside the data.
-    #[error("{place}: there is no room for \"{path}\"")]
+    #[error("{place}: there is no space for \"{path}\"")]
     Full {
         /// What and where.
         place: String,

@@ -97,7 +97,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     }
     Err(last.unwrap_or_else(|| EngineError::BadAnswer {
         what: names::label(id),
-        why: "there is always more of it".to_owned(),
+        why: "some resources remain after repeated attempts".to_owned(),
     }))
 }
 

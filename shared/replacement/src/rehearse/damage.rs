@@ -81,7 +81,7 @@ impl Database {
     fn bucket(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_head(self.root)?;
         if flags & IS_LEAF == 0 {
-            return Err(unfit("its list of buckets is no leaf page"));
+            return Err(unfit("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
             // flags u32, pos u32, ksize u32, vsize u32

@@ -7,7 +7,7 @@ use containers::docker::EngineError;
 #[derive(Debug, thiserror::Error)]
 pub enum RehearsalError {
     /// The engine is another machine's.
-    #[error("the docker engine at \"{host}\" is not this machine's")]
+    #[error("the docker engine at \"{host}\" is not on this machine")]
     NotLocal {
         /// Its address.
         host: String,
@@ -90,7 +90,7 @@ impl Explain for RehearsalError {
                 "its members are reached through ports on its own 127.0.0.1: run the rehearsal there, or name this machine's with `--on unix:///var/run/docker.sock`".to_owned(),
             ),
             Self::NotHere => Some(
-                "run the Linux program on a machine with Docker, or in the Windows Subsystem for Linux".to_owned(),
+                "run the Linux binary on a machine with Docker, or in the Windows Subsystem for Linux".to_owned(),
             ),
             Self::NoImage { image, .. } => Some(format!(
                 "run `docker pull {image}`, add `--pull`, or choose another image with `--image`"

@@ -87,7 +87,7 @@ impl Rehearsal {
         let begun = Instant::now();
         let members = like.members;
         printer.note(&format!(
-            "making a cluster of {members} members of etcd {version} ({image}) on {}",
+            "creating a cluster of {members} members of etcd {version} ({image}) on {}",
             engine.host()
         ));
         let ports = cluster::free_ports(members).map_err(|error| {

@@ -80,7 +80,7 @@ pub async fn open(
 ) -> Result<OnNode, ShownError> {
     let etcd = &found.etcd;
     let node = chosen_node(&found.observation.nodes, etcd).ok_or_else(|| {
-        ShownError::unknown("no node that carries etcd is ready, so no helper can run there")
+        ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .hinted("see `kubectl get nodes`")
     })?;
     let pod = etcd
@@ -92,8 +92,8 @@ pub async fn open(
         .clone()
         .or_else(|| pod.or_else(|| etcd.pods.first())?.process.image.clone())
         .ok_or_else(|| {
-            ShownError::usage("no image is known that lies on that node").hinted(
-                "name one with `--helper-image IMAGE` (any image does, also one without a shell)",
+            ShownError::usage("no image is known to be present on that node").hinted(
+                "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
     let files = files_on(etcd, pod);
@@ -187,7 +187,7 @@ fn program_for(found: &KubernetesFound, node: &str) -> Result<&'static [u8], Sho
         .and_then(node_helper::binary)
         .ok_or_else(|| {
             ShownError::failed(format!(
-                "no helper program for nodes of architecture \"{architecture}\" is built in"
+                "no helper binary for nodes of architecture \"{architecture}\" is built in"
             ))
         })
 }

@@ -102,10 +102,10 @@ pub async fn open(
         Some(Via::Api) => return Ok(noted_if_bare(way, settings, has_certificate)),
         Some(Via::ApiPortforward) if !has_certificate => {
             return Err(ShownError::unknown(
-                "no client certificate for etcd was given, and none came out of its pods",
+                "no client certificate for etcd was given, and none could be read from its pods",
             )
             .caused_by(unread.unwrap_or_default())
-            .hinted("give `--cacert`, `--cert` and `--key`, or take `--via api-exec`"));
+            .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
         }
         Some(Via::ApiPortforward) => return Ok(through_pods(way, target, found)),
         _ => {}
@@ -161,7 +161,7 @@ async fn by_helper(
         etcdctl: None,
         manifest_folders: helper.manifests.into_iter().collect(),
         notes: vec![format!(
-            "with the help of a pod on node {}, which is removed at the end",
+            "using a temporary helper pod on node {}",
             helper.node
         )],
     };
@@ -180,7 +180,7 @@ fn with_etcdctl(
         return Err(ShownError::usage(
             "an etcd user and its password cannot be used with etcdctl in a pod",
         )
-        .hinted("give `--cacert`, `--cert` and `--key`, or take `--via api-portforward`"));
+        .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-portforward`"));
     }
     way.via = Via::ApiExec;
     way.etcdctl = Some(PodAsker::new(
@@ -251,18 +251,18 @@ async fn out_of_a_pod<'a>(
             }
             Err(Unread::NotRun(why)) => format!("cannot run a command in {place}: {why}"),
             Err(Unread::NoFiles) => {
-                format!("{place} has no client certificate where it was looked for")
+                format!("{place} has no client certificate in the usual locations")
             }
             Err(Unread::Refused(error)) => error.to_string(),
         };
         said = said.or(Some(why));
     }
-    Err(said.unwrap_or_else(|| "no etcd pod runs".to_owned()))
+    Err(said.unwrap_or_else(|| "no etcd pod is running".to_owned()))
 }
 
 fn no_pods(via: Option<Via>, etcd: &Discovered) -> ShownError {
     let via = via.map(|via| via.to_string()).unwrap_or_default();
     ShownError::unknown(format!("`--via {via}` needs etcd pods, and there are none"))
         .caused_by(format!("etcd is {}", etcd.what))
-        .hinted("give `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`")
+        .hinted("pass `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`")
 }

@@ -96,7 +96,7 @@ impl AsideDir {
             Outcome::Probe { full: true, .. } => Some(("is full".to_owned(), ELSEWHERE)),
             Outcome::Failed { tried, errno, .. } => Some((
                 format!(
-                    "cannot take the data, {tried} fails: {}",
+                    "cannot hold the data, because {tried} fails: {}",
                     std::io::Error::from_raw_os_error(*errno)
                 ),
                 "name a directory in which root can create files and change their owner (NFS needs `no_root_squash`)",
@@ -192,7 +192,7 @@ pub(super) fn uncopyable(stat: &Stat) -> Option<String> {
             "has a name that is not valid UTF-8"
         }
         _ if stat.immutable => "cannot be removed (`lsattr`)",
-        Kind::File if stat.links > 1 => "has other names, too (hard links)",
+        Kind::File if stat.links > 1 => "has hard links",
         Kind::File | Kind::Folder => return None,
         Kind::Symlink => "is a symbolic link",
         Kind::Other | Kind::Absent => "is a socket, a pipe or a device",

@@ -35,13 +35,13 @@ pub async fn write_lock(
     Err(NodeError::Refused(Box::new(Refusal::new(
         RefusalId::AnotherReplace,
         format!(
-            "{} has the lock file of a replacement begun by {} at {} (run {})",
+            "{} has the lock file of a replacement started by {} at {} (run {})",
             runner.place(),
             theirs.who,
             theirs.since,
             theirs.run
         ),
-        "let that one finish, or resume it",
+        "wait for that replacement to finish, or resume it",
     ))))
 }
 

@@ -251,7 +251,7 @@ impl MemberManager for DockerNode {
         };
         if !has_id(&found.current) {
             if found.current.is_some() || !has_id(&found.kept) {
-                return Err(self.unexpected("another container has its name by now"));
+                return Err(self.unexpected("another container now has its name"));
             }
             self.engine.rename_container(id, &self.container).await?;
         }

@@ -26,8 +26,8 @@ pub fn create(container: &str, request: &Request, all_networks: bool) -> String 
         .collect();
     format!(
         "#!/bin/sh\n\
-         # Makes the container {container} again, through the engine's socket; then start it.\n\
-         # It holds the container's environment: keep it to yourself.\n\
+         # Re-creates the container {container} through the engine's socket, and starts it.\n\
+         # This file contains the container's environment, so keep it private.\n\
          set -eu\n\
          {create}{connect}\
          docker start {}\n",

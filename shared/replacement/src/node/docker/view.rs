@@ -49,7 +49,7 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     if template["HostConfig"]["AutoRemove"].as_bool() == Some(true) {
         add(
             RefusalId::AutoRemove,
-            format!("{place} was made with `--rm`: stopping it would delete it"),
+            format!("{place} was created with `--rm`: stopping it would delete it"),
             "re-create it without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
         );
     }

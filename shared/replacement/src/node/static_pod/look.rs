@@ -198,12 +198,12 @@ fn words() -> NodeWords {
         ),
         // `kubeadm certs renew` copies the names of the old one, and `init phase certs` leaves what is
         // there (kubernetes cmd/kubeadm/app/phases/certs).
-        certificates: "on the node: if it has only expired, run `kubeadm certs renew etcd-server` and \
-                       `kubeadm certs renew etcd-peer`; if its names are wrong, \
-                       move server.* and peer.* of /etc/kubernetes/pki/etcd to another directory, then \
-                       `kubeadm init phase certs etcd-server` and `kubeadm init phase certs etcd-peer` \
-                       (with `--config FILE` and its `localAPIEndpoint.advertiseAddress` where the member \
-                       is not at the address of the default route)"
+        certificates: "If the certificates have only expired, renew them on the node:\n  \
+                kubeadm certs renew etcd-server\n  kubeadm certs renew etcd-peer\n\
+                If their names are wrong, move server.* and peer.* out of /etc/kubernetes/pki/etcd and \
+                issue new ones. If the member does not use the address of the default route, add \
+                `--config FILE` and set `localAPIEndpoint.advertiseAddress` there.\n  \
+                kubeadm init phase certs etcd-server\n  kubeadm init phase certs etcd-peer"
             .to_owned(),
         // A kubelet from 1.22 on holds a new static pod back until the old one has ended for it, which it
         // does not look after before it has heard from its API server (kubernetes#116880).

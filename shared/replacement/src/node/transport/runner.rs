@@ -83,8 +83,9 @@ pub fn check(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError
             Outcome::Usage => {
                 return Err(NodeError::Unexpected {
                     place: place.to_owned(),
-                    why: "the node helper does not know the command: it is of another version"
-                        .to_owned(),
+                    why:
+                        "the node helper is from another release and does not support this command"
+                            .to_owned(),
                 });
             }
             _ => {}

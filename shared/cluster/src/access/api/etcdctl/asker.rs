@@ -238,7 +238,7 @@ impl PodAsker {
         let Some(pod) = self.pod_for(endpoint) else {
             return Probe::failed(
                 ProbeErrorKind::Other,
-                format!("no etcd pod runs in which etcdctl could ask {name}"),
+                format!("cannot query {name} with etcdctl, because no etcd pod is running"),
             );
         };
         let own = pod.own_hosts().contains(&endpoint.host);
@@ -246,7 +246,7 @@ impl PodAsker {
             return Probe::failed(
                 ProbeErrorKind::Other,
                 format!(
-                    "the etcdctl in pod {}/{} asks {other} (ETCDCTL_ENDPOINTS), never {name} alone",
+                    "the etcdctl in pod {}/{} is configured for {other} (ETCDCTL_ENDPOINTS), so it cannot query only {name}",
                     pod.namespace, pod.name
                 ),
             );

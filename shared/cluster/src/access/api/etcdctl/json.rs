@@ -85,7 +85,7 @@ fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Resu
     all.into_iter()
         .find(|entry| alone || entry.endpoint.trim_end_matches('/') == endpoint)
         .map(|entry| entry.value)
-        .ok_or_else(|| format!("etcdctl says nothing of {endpoint}"))
+        .ok_or_else(|| format!("etcdctl returned no result for {endpoint}"))
 }
 
 /// Whether the output of `endpoint status` or `endpoint hashkv` has an entry for exactly this endpoint.

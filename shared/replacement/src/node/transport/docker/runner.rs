@@ -202,7 +202,7 @@ impl DockerRunner<'_> {
             Some(NoAnswer::Engine(error)) => error.into(),
             Some(NoAnswer::Ended(said)) => self.unexpected(match node_helper::parse(&said) {
                 Ok(lines) if lines.contains(&Outcome::Usage) => {
-                    "the node helper does not know how to serve: it is of another version"
+                    "the node helper is from another release and does not support `serve`"
                         .to_owned()
                 }
                 _ => format!("the node helper ended without an answer: {}", said.trim()),
