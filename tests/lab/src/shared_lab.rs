@@ -72,6 +72,7 @@ impl Lab {
             }
             Err(error) if existing.is_some() => return Err(error),
             _ => {
+                crate::setup::ensure_tools()?;
                 Self::down_abandoned(&spec.root);
                 teardown::down(&spec.folder(), name)?;
                 teardown::watch(&spec, run, Some(&directory.join(name)))?;

@@ -22,7 +22,10 @@ impl Lab {
     /// When the machine lacks something (by name), the name is taken, or a step fails.
     pub fn up(spec: LabSpec) -> Result<Self> {
         spec.check()?;
-        ensure_tools()?;
+        match spec.kind {
+            Kind::Rke1 => setup::ensure_node_tools()?,
+            Kind::Kubeadm => ensure_tools()?,
+        }
         let binaries = EtcdBinaries::of(&spec.etcd.release)?;
         if spec.api {
             setup::kubectl()?;

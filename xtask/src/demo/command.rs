@@ -31,7 +31,7 @@ pub struct Demo {
     from: Option<PathBuf>,
     /// Save the output as an SVG picture
     #[arg(long, value_name = "FILE")]
-    pub(super) picture: Option<PathBuf>,
+    picture: Option<PathBuf>,
 }
 
 impl Demo {

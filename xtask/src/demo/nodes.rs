@@ -15,8 +15,8 @@ pub fn start(demo: &Demo, release: &EtcdRelease) -> lab::Result<Lab> {
     setup::check_privileges()?;
     let mut spec = LabSpec::named(&demo.name);
     spec.etcd.release = release.clone();
-    // An API server shortens the commands, but takes time to download and start.
-    spec.api = demo.explore || demo.picture.is_some();
+    // An API server is useful for exploring, but takes time to download and start.
+    spec.api = demo.explore;
     if demo.explore {
         Lab::down_by_name(&spec.root, &spec.name)?;
         Lab::up(spec)
@@ -28,19 +28,11 @@ pub fn start(demo: &Demo, release: &EtcdRelease) -> lab::Result<Lab> {
 pub fn run(lab: Lab, session: &mut Session, explore: bool) -> Result<(), ShownError> {
     let printer = session.printer;
     session.path.push(lab.ssh().wrapper_folder);
-    let hosts = if lab.spec().api {
+    if lab.spec().api {
         session.set("KUBECONFIG", lab.kubeconfig().display());
-        vec!["ssh://root@{address}".to_owned()]
-    } else {
-        lab.nodes()
-            .iter()
-            .map(|node| format!("{}={}", node.name, node.ssh_host()))
-            .collect()
-    };
-    let access: Vec<&str> = hosts
-        .iter()
-        .flat_map(|host| ["--docker-host", host])
-        .collect();
+    }
+    let destination = format!("ubuntu@{}", lab.node(0).address);
+    let access = ["--ssh", &destination];
 
     heading(printer, "Corrupting the database of member etcd-n2");
     lab.break_(Fault::named("multiref")?, 1)?;
@@ -63,7 +55,7 @@ pub fn run(lab: Lab, session: &mut Session, explore: bool) -> Result<(), ShownEr
     }
 
     heading(printer, "Running the advised replacement");
-    let report = Output::of(session.command(HEALTH).args(&access).arg("--output=json")).json();
+    let report = Output::of(session.command(HEALTH).args(access).arg("--output=json")).json();
     let advice = lab::advised_replacement(&report)
         .ok_or_else(|| ShownError::failed("etcd-health did not advise a replacement"))?;
     let advice: Vec<&str> = advice.iter().map(String::as_str).chain(["--yes"]).collect();

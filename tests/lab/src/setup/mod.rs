@@ -23,6 +23,7 @@ pub use debian::{promtool, unpacked as debian_packages};
 pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
-pub use packages::{Tool, check_privileges, ensure_tools, missing_tools};
+pub(crate) use packages::ensure_node_tools;
+pub use packages::{Tool, check_privileges, ensure_tools};
 pub use reference_client::ReferenceClient;
 pub use say::say;

@@ -20,7 +20,7 @@ pub(super) const fn tool(command: &'static str, packages: &'static [&'static str
     Tool { command, packages }
 }
 
-/// The one list of what has to be on the machine; everything else is unpacked privately.
+/// What a lab of Docker nodes needs on the machine.
 const TOOLS: &[Tool] = &[
     tool("dockerd", &["docker.io"]),
     // A package of its own from trixie on.
@@ -36,10 +36,6 @@ const TOOLS: &[Tool] = &[
     tool("ip", &["iproute2"]),
     tool("ss", &["iproute2"]),
     tool("nsenter", &["util-linux"]),
-    // Completion is tested in the shells themselves.
-    tool("fish", &["fish"]),
-    tool("zsh", &["zsh"]),
-    tool("tmux", &["tmux"]),
     tool("unshare", &["util-linux"]),
     tool("setpriv", &["util-linux"]),
     tool("setsid", &["util-linux"]),
@@ -50,17 +46,25 @@ const TOOLS: &[Tool] = &[
     tool("mkfs.ext4", &["e2fsprogs"]),
     tool("socat", &["socat"]),
     tool("sudo", &["sudo"]),
+    tool("xz", &["xz-utils"]),
+    tool("find", &["findutils"]),
+    tool("dpkg-deb", &["dpkg"]),
+    tool("python3", &["python3"]),
+    tool("pip3", &["python3-pip"]),
+];
+
+/// What only the tests and the other labs need. The demo does not install these.
+const TEST_TOOLS: &[Tool] = &[
+    // Completion is tested in the shells themselves.
+    tool("fish", &["fish"]),
+    tool("zsh", &["zsh"]),
+    tool("tmux", &["tmux"]),
     // PID 1 of the nodes on which etcd is a service.
     tool("systemctl", &["systemd"]),
     // The balancer before the API servers of a kubeadm lab.
     tool("haproxy", &["haproxy"]),
     // Kills a program at a system call of its own.
     tool("strace", &["strace"]),
-    tool("xz", &["xz-utils"]),
-    tool("find", &["findutils"]),
-    tool("dpkg-deb", &["dpkg"]),
-    tool("python3", &["python3"]),
-    tool("pip3", &["python3-pip"]),
     // docker-inspect-run is tested behind its socket too, and behind TLS.
     tool("podman", &["podman"]),
     tool("curl", &["curl"]),
@@ -87,11 +91,6 @@ fn tools() -> Vec<Tool> {
     tools
 }
 
-/// What of the list this machine lacks.
-pub fn missing_tools() -> Vec<Tool> {
-    missing_of(&tools())
-}
-
 fn missing_of(tools: &[Tool]) -> Vec<Tool> {
     tools
         .iter()
@@ -114,6 +113,12 @@ fn present(command: &str) -> bool {
 /// # Errors
 /// [`LabError::Missing`] by name, with the command that installs it.
 pub fn ensure_tools() -> Result<()> {
+    check_privileges()?;
+    ensure(&[&tools(), TEST_TOOLS].concat())
+}
+
+/// Like [`ensure_tools`], but only for what Docker nodes need.
+pub(crate) fn ensure_node_tools() -> Result<()> {
     check_privileges()?;
     ensure(&tools())
 }
