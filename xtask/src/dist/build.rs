@@ -110,8 +110,9 @@ fn flags(root: &Path, target: &str) -> Vec<String> {
     if !target.contains("-windows-") {
         flags.push("-Cforce-unwind-tables=no".to_owned());
     }
-    if target.contains("-linux-") {
-        flags.extend(linux_link_flags(root, target));
+    // A static binary includes a libc that reads packed relocations. glibc does so only from 2.36 on.
+    if target.ends_with("-musl") {
+        flags.push("-Clink-arg=-Wl,-z,pack-relative-relocs".to_owned());
     }
     let home = |name: &str, folder: &str| {
         std::env::var_os(name)
@@ -126,21 +127,6 @@ fn flags(root: &Path, target: &str) -> Vec<String> {
     }
     if target.ends_with("-musl") || target.ends_with("-msvc") {
         flags.push("-Ctarget-feature=+crt-static".to_owned());
-    }
-    flags
-}
-
-/// What GNU ld and lld do alike.
-fn linux_link_flags(root: &Path, target: &str) -> Vec<String> {
-    let script = root.join("xtask/src/dist/no-unwind-tables.ld");
-    let mut flags = vec![
-        "-Clink-arg=-Wl,--no-eh-frame-hdr".to_owned(),
-        format!("-Clink-arg=-T{}", script.display()),
-    ];
-    // A static program brings the libc that reads packed relocations (musl from 1.2.4 on, and Rust
-    // has a newer one). With glibc they would ask every user for 2.36.
-    if target.ends_with("-musl") {
-        flags.push("-Clink-arg=-Wl,-z,pack-relative-relocs".to_owned());
     }
     flags
 }
