@@ -9,7 +9,13 @@ use replacement::journal::Run;
 use replacement::plan::Plan;
 use replacement::rehearse::Report;
 
-use crate::show::survived;
+pub(crate) fn survived(tolerance: i64) -> String {
+    if tolerance < 0 {
+        "none, quorum is lost".to_owned()
+    } else {
+        tolerance.to_string()
+    }
+}
 
 /// A plan.
 pub fn plan(plan: &Plan) -> String {

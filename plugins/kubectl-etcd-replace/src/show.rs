@@ -12,7 +12,7 @@ use replacement::refusals::Refusal;
 use replacement::rehearse::Report;
 use serde::Serialize;
 
-use crate::plain;
+use crate::plain::{self, survived};
 
 /// `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -85,14 +85,6 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
         }
     }
     text
-}
-
-pub(crate) fn survived(tolerance: i64) -> String {
-    if tolerance < 0 {
-        "none, quorum is lost".to_owned()
-    } else {
-        tolerance.to_string()
-    }
 }
 
 /// Refusals on stderr.

@@ -8,8 +8,8 @@ use cluster::access::kubernetes_selection;
 use cluster::kubernetes::{KubeTarget, is_ready};
 
 use super::cluster::Cluster;
-use super::context::StopFlag;
 use super::patience::Patience;
+use super::stop_flag::StopFlag;
 
 /// How many seconds it may take to follow an etcd that has just changed.
 const SECONDS: u32 = 20;

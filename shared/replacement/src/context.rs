@@ -2,7 +2,6 @@
 
 //! What the steps work with.
 
-use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -24,6 +23,7 @@ use crate::patience::{PAUSE, Patience};
 use crate::refusals;
 use crate::state::{Earlier, ReplacementState};
 use crate::step_id::StepId;
+use crate::stop_flag::StopFlag;
 
 /// How many seconds and times it is looked again at what may pass by itself: an election takes up to twice the
 /// election timeout, which is 5 s on RKE's and kubespray's clusters.
@@ -32,22 +32,6 @@ const PASSING: u32 = 15;
 const REMOVAL: u32 = 15;
 /// How many seconds it may take until a lost quorum shows, which a step has just failed by.
 const SHOWS: u32 = 5;
-
-/// A wish to stop, shared with whoever listens for Ctrl-C.
-#[derive(Clone, Debug, Default)]
-pub struct StopFlag(Rc<Cell<bool>>);
-
-impl StopFlag {
-    /// Stop after the effect that is under way.
-    pub fn stop(&self) {
-        self.0.set(true);
-    }
-
-    /// Whether to stop.
-    pub fn is_set(&self) -> bool {
-        self.0.get()
-    }
-}
 
 /// Everything that the steps work with.
 pub struct Context<'a> {

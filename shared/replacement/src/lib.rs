@@ -10,6 +10,7 @@ pub mod cluster;
 mod context;
 pub mod etcd_lock;
 pub mod journal;
+mod last_words;
 pub mod lease;
 mod locks;
 pub mod node;
@@ -25,6 +26,7 @@ pub mod start;
 pub mod state;
 mod step_id;
 pub mod steps;
+mod stop_flag;
 pub mod take_back;
 pub mod target;
 #[cfg(test)]

@@ -7,12 +7,13 @@ use std::rc::Rc;
 use base::error::ShownError;
 
 use crate::cluster::Cluster;
-pub use crate::context::{Context, StopFlag, stamp};
+pub use crate::context::{Context, stamp};
 use crate::etcd_lock;
 use crate::journal::{Event, Outcome};
 use crate::node::MemberManager;
 use crate::state::{Earlier, ReplacementState, Target};
 use crate::steps::{self, StepFailure, StepId};
+pub use crate::stop_flag::StopFlag;
 use crate::take_back::put_back;
 
 /// Puts the first state together.

@@ -15,7 +15,7 @@ use diagnosis::view::{ClusterView, MemberView, Responder};
 use rustls::client::danger::ServerCertVerifier;
 use serde::{Deserialize, Serialize};
 
-use super::node::fatal_words;
+use super::last_words::fatal_words;
 use super::node_view::{LockHolder, NodeView, RuntimeState};
 use super::options::Options;
 

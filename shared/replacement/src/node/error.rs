@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Explain, Kind, ShownError};
-
-use crate::refusals::Refusal;
+use diagnosis::model::Refusal;
 
 /// A node access failed.
 #[derive(Debug, thiserror::Error)]

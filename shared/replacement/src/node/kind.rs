@@ -4,12 +4,11 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{DiscoveredNode, Settings};
 use cluster::etcd::Endpoint;
-use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation};
+use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation, Refusal};
 use diagnosis::rules::{Commands, member_health};
+use diagnosis::view::Target;
 
 use super::MemberManager;
-use crate::refusals::Refusal;
-use crate::state::Target;
 
 /// A kind of node: what runs etcd there, and how that is worked on.
 ///

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::RefusalId;
+use diagnosis::model::{Refusal, RefusalId};
 
 use super::docker::Docker;
 use super::service::SystemdService;
 use super::static_pod::StaticPod;
 use super::{MemberManager, NodeKind, Opening, not_ours};
 use crate::options::Options;
-use crate::refusals::Refusal;
 
 /// Every kind of node, in the order in which they are asked.
 pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];

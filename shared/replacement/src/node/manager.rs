@@ -93,7 +93,7 @@ pub trait MemberManager {
 
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
     /// report, as an error if they have not recovered, or `None` if the manager knows of none.
-    async fn wait_ready(&self, _: &crate::run::StopFlag) -> Option<Result<String, String>> {
+    async fn wait_ready(&self, _: &crate::stop_flag::StopFlag) -> Option<Result<String, String>> {
         None
     }
 }

@@ -3,11 +3,10 @@
 //! The refusal for a member that no member manager can work on, although its node is known.
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Distribution, ProcessKind, RefusalId};
+use diagnosis::model::{Distribution, ProcessKind, Refusal, RefusalId};
 use diagnosis::view::ClusterView;
 
 use super::Opening;
-use crate::refusals::Refusal;
 
 /// `None` if nothing shows what runs the member.
 pub fn refusal(opening: &Opening<'_>) -> Option<Refusal> {

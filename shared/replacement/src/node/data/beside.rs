@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use diagnosis::model::RefusalId;
+use diagnosis::model::{Refusal, RefusalId};
 use node_helper::Outcome;
 
 use super::names;
@@ -8,7 +8,6 @@ use super::places::Places;
 use crate::node::transport::{HelperRunner, check};
 use crate::node::{NodeError, RunRecord};
 use crate::node_view::LockHolder;
-use crate::refusals::Refusal;
 
 /// Writes the lock file beside the data.
 ///

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use diagnosis::model::RefusalId;
+use diagnosis::model::{Refusal, RefusalId};
 use node_helper::{Kind, Outcome};
 
 use super::places::Places;
 use crate::node::NodeError;
 use crate::node::transport::{HelperRunner, check};
-use crate::refusals::Refusal;
 
 /// Takes the exclusive lock that etcd takes on its database, in a process that outlives this one;
 /// where there is no database there is nothing to hold.

@@ -6,12 +6,11 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Settings};
 use containers::docker::{Engine, EngineOptions, Environment, resolve};
-use diagnosis::model::{ProcessKind, ProcessObservation, RefusalId};
+use diagnosis::model::{ProcessKind, ProcessObservation, Refusal, RefusalId};
 
 use super::names;
 use super::node::DockerNode;
 use crate::node::{MemberManager, NodeKind, Opening};
-use crate::refusals::Refusal;
 
 /// A call of an engine that takes longer is stuck.
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::node::{DockerNode, Template};
 use super::{mounts, settings_file, view};
+use crate::last_words::{fatal_words, last_words};
 use crate::node::NodeError;
 use crate::node::data::{self, Places, Seen};
-use crate::node::last_words::{fatal_words, last_words};
 use crate::node::runtime::{restarted_lately, runtime, runtime_text};
 use crate::node::words::forbidden;
 use crate::node_view::{DataView, NodeView, Obstacle, RuntimeState};

@@ -199,7 +199,7 @@ impl MemberManager for DockerNode {
         let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
-            let now = crate::run::stamp(Timestamp::now());
+            let now = containers::docker::recreate::stamp(Timestamp::now());
             let kept = names::kept_anew(&self.container, stamp, &found.all_kept, &now);
             self.engine.rename_container(id, &kept).await?;
         }

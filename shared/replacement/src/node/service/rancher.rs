@@ -177,7 +177,10 @@ impl ServiceManager {
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
             return Ok(());
         }
-        let kept = kept_manifest(server, &crate::run::stamp(jiff::Timestamp::now()));
+        let kept = kept_manifest(
+            server,
+            &containers::docker::recreate::stamp(jiff::Timestamp::now()),
+        );
         self.control
             .helper(&["rename", &manifest, &kept], None)
             .await

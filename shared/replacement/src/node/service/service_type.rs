@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
-use diagnosis::model::{EtcdConfig, RefusalId};
+use diagnosis::model::{EtcdConfig, Refusal, RefusalId};
 
 use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};
 use super::manager::ServiceManager;
@@ -9,7 +9,6 @@ use crate::node::NodeError;
 use crate::node::data::{AsideDir, Places};
 use crate::node::transport::HelperRunner as _;
 use crate::node_view::Obstacle;
-use crate::refusals::Refusal;
 
 /// What a unit runs.
 #[derive(Clone)]

@@ -11,7 +11,9 @@ use cluster::access::kubernetes_selection;
 use cluster::etcd::Endpoint;
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{patiently, remove_ended};
-use diagnosis::model::{AlarmKind, Distribution, NodeObservation, ProcessKind, RefusalId, Via};
+use diagnosis::model::{
+    AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
+};
 use diagnosis::rules::Commands;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
@@ -25,7 +27,6 @@ use crate::node::transport::MachineRunner;
 use crate::node::transport::pod::{self, PodRunner};
 use crate::node::{MemberManager, NodeError, NodeKind, Opening};
 use crate::patience::Patience;
-use crate::refusals::Refusal;
 
 /// The namespace of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";

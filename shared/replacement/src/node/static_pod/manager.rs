@@ -19,7 +19,7 @@ use crate::node::{
     Leftover, LeftoverKind, MemberManager, NewStart, NodeError, NodeStep, RunRecord, Saved, Watch,
 };
 use crate::node_view::{LockHolder, NodeView};
-use crate::run::StopFlag;
+use crate::stop_flag::StopFlag;
 
 /// A kubelet looks at once, or every 20 s where it cannot watch the folder; the pod has 30 s to end.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
@@ -397,7 +397,7 @@ impl StaticPodNode {
         }
         let mut to = names::kept(stamp);
         if manifests.kept.contains(&to) {
-            to = names::kept(&crate::run::stamp(jiff::Timestamp::now()));
+            to = names::kept(&containers::docker::recreate::stamp(jiff::Timestamp::now()));
         }
         self.done(&["rename", &names::stopped(), &to]).await
     }

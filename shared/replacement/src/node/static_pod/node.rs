@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use diagnosis::model::{RefusalId, Version};
+use diagnosis::model::{Refusal, RefusalId, Version};
 
 use super::manifest::{Manifest, OnNode};
 use super::pod_watch::PodWatch;
@@ -10,7 +10,6 @@ use super::seen::{self, Manifests};
 use crate::node::NodeError;
 use crate::node::data::{AsideDir, Seen};
 use crate::node::transport::HelperRunner;
-use crate::refusals::Refusal;
 
 /// One member in a static pod of one node.
 pub struct StaticPodNode {

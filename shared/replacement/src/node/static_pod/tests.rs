@@ -309,7 +309,7 @@ async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
 async fn a_node_that_has_not_recovered_is_reported() {
     let disk = Disk::new();
     let node = node(&disk, usize::MAX);
-    let stop = crate::run::StopFlag::default();
+    let stop = crate::stop_flag::StopFlag::default();
     stop.stop();
     assert_eq!(node.wait_ready(&stop).await, None, "it has no API server");
     let api_server = "kind: Pod\nmetadata: {name: api}\nspec:\n  containers:\n  - name: api\n    \

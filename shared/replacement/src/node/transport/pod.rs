@@ -10,13 +10,13 @@ use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use diagnosis::model::Refusal;
 use jiff::Timestamp;
 use node_helper::Outcome;
 
 use super::holders;
 use super::runner::HelperRunner;
 use crate::node::NodeError;
-use crate::refusals::Refusal;
 
 /// Where the helpers are made.
 const NAMESPACE: &str = "kube-system";
