@@ -46,7 +46,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     if !any {
         println!(
-            "cargo::warning=no Linux target is installed for this compiler: the helper program is \
+            "cargo::warning=no Linux target is installed for this compiler: the helper binary is \
              not embedded and etcd-replace will ask for --helper-binary"
         );
     }
@@ -101,5 +101,5 @@ pub fn build(manifest: &Path, triple: &str, out: &Path) -> Result<PathBuf, Box<d
         }
         said.push_str(&String::from_utf8_lossy(&output.stderr));
     }
-    Err(format!("cannot build the helper program for {triple}:\n{said}").into())
+    Err(format!("cannot build the helper binary for {triple}:\n{said}").into())
 }

@@ -11,7 +11,7 @@ use lab::setup;
 /// `cargo xtask deny`
 #[derive(Args, Debug)]
 pub struct Deny {
-    /// Check the advisory database too, which has to be fetched
+    /// Also download and check the advisory database
     #[arg(long)]
     advisories: bool,
 }
@@ -41,8 +41,8 @@ impl Deny {
             return Ok(ExitCode::SUCCESS);
         }
         Err(
-            ShownError::failed("the dependencies break a rule of deny.toml")
-                .hinted("see cargo-deny's words above"),
+            ShownError::failed("the dependencies violate a rule in deny.toml")
+                .hinted("see the output of cargo-deny above"),
         )
     }
 }

@@ -28,6 +28,6 @@ fn every_source_file_says_its_licence() {
         .collect();
     assert!(
         without.is_empty(),
-        "put `{HEADER}` first into: {without:#?}"
+        "add `{HEADER}` as the first line of: {without:#?}"
     );
 }

@@ -14,17 +14,17 @@ use lab::{Engine, LabError, LabSpec};
 /// `cargo xtask lab …`
 #[derive(Debug, Subcommand)]
 pub enum Lab {
-    /// Bring a lab up
+    /// Create and start a lab
     Up(Up),
-    /// Take a lab down, whatever state it is in
+    /// Stop and remove a lab in any state
     Down(Which),
-    /// Say how it stands
+    /// Show the status of a lab
     Status(Which),
-    /// Break a node (without a fault: list the faults)
+    /// Inject a fault into a node, or list the faults if none is specified
     Break(Break),
     /// Undo every fault
     Heal(Which),
-    /// Break it in every way in turn and keep what etcd logs
+    /// Inject each fault in turn and save etcd's logs
     Record(Record),
 }
 
@@ -34,8 +34,8 @@ pub struct Which {
     /// The lab's name
     #[arg(long, default_value = "main")]
     name: String,
-    /// The folder under which labs live
-    #[arg(long, default_value_os_t = LabSpec::default_root())]
+    /// The directory that contains the labs
+    #[arg(long, value_name = "DIR", default_value_os_t = LabSpec::default_root())]
     root: PathBuf,
 }
 
@@ -48,28 +48,28 @@ pub struct Up {
         default_value_if("kubeadm", "true", "3.5.30"),
         value_parser = |text: &str| text.parse::<EtcdRelease>())]
     etcd: EtcdRelease,
-    /// Control-plane nodes as kubeadm makes them: kubelets, static pods, stacked etcd
+    /// Create kubeadm control plane nodes with kubelets, static pods and stacked etcd
     #[arg(long, conflicts_with_all = ["nodes", "no_api", "engine"])]
     kubeadm: bool,
-    /// How many etcd members
+    /// Number of etcd members
     #[arg(long, default_value_t = 3)]
     members: usize,
-    /// How many nodes (at least as many as members)
+    /// Number of nodes (at least the number of members)
     #[arg(long)]
     nodes: Option<usize>,
-    /// With a kube-apiserver (the default)
+    /// Start a kube-apiserver (the default)
     #[arg(long, overrides_with = "no_api")]
     api: bool,
-    /// Without a kube-apiserver
+    /// Do not start a kube-apiserver
     #[arg(long)]
     no_api: bool,
-    /// An image without a shell
+    /// Use an etcd image without a shell
     #[arg(long)]
     bare_image: bool,
-    /// The Docker engine of a Debian suite (bookworm, trixie, sid) instead of the machine's
+    /// Use the Docker engine of a Debian suite (bookworm, trixie, sid) instead of the host's
     #[arg(long, value_name = "SUITE")]
     engine: Option<String>,
-    /// N of the address range 10.78.N.0/24 (else the first free one)
+    /// N in the address range 10.78.N.0/24 [default: the first free range]
     #[arg(long)]
     network: Option<u8>,
 }
@@ -78,9 +78,9 @@ pub struct Up {
 pub struct Break {
     #[command(flatten)]
     which: Which,
-    /// The fault
+    /// The fault to inject
     fault: Option<String>,
-    /// The node, n1 first
+    /// The node: n1, n2 and so on
     #[arg(default_value = "n3")]
     node: String,
 }
@@ -89,10 +89,10 @@ pub struct Break {
 pub struct Record {
     #[command(flatten)]
     which: Which,
-    /// Where the logs go, into a folder named like the etcd version
+    /// Output directory; the logs are saved in a subdirectory named after the etcd version
     #[arg(long, default_value = "tests/fixtures/logs")]
     folder: PathBuf,
-    /// Only these faults
+    /// Record only these faults
     faults: Vec<String>,
 }
 
@@ -150,7 +150,7 @@ impl Up {
         }
         let lab = lab::Lab::up(spec)?;
         printer.note(&format!(
-            "up after {:.1} s\n",
+            "ready after {:.1} s\n",
             start.elapsed().as_secs_f64()
         ));
         printer.data(&how_to_reach(&lab));
@@ -179,7 +179,7 @@ impl Break {
             .position(|node| node.name == self.node)
             .ok_or_else(|| {
                 ShownError::usage(format!("no node \"{}\" in the lab", self.node))
-                    .hinted("name one of `cargo xtask lab status`")
+                    .hinted("list the nodes with `cargo xtask lab status`")
             })?;
         lab.break_(fault, node)?;
         printer.note(&format!("{}: {}", self.node, fault.what));

@@ -31,7 +31,7 @@ use cli::output::Printer;
 #[command(
     name = "cargo xtask",
     bin_name = "cargo xtask",
-    about = "What a developer runs"
+    about = "Development tasks for kubectl-etcd"
 )]
 struct Xtask {
     #[command(subcommand)]
@@ -40,31 +40,31 @@ struct Xtask {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure, side by side with the tools there are
+    /// Run benchmarks and compare with other tools
     #[command(subcommand)]
     Bench(bench::Bench),
-    /// Throw broken bytes at a reader for a stated time
+    /// Fuzz a file reader for a specified time
     #[command(subcommand)]
     Fuzz(fuzz::Fuzz),
-    /// Write the pages of docs/ that are made from data files
+    /// Regenerate the reference pages, manual pages and completion scripts
     Docs(docs::Docs),
-    /// Hold the dependencies against deny.toml: licences, bans, sources
+    /// Check the dependencies against deny.toml: licences, bans and sources
     Deny(deny::Deny),
-    /// Compile the programs for every platform of a release whose standard library is installed
+    /// Compile for every release platform whose standard library is installed
     CheckTargets(check_targets::CheckTargets),
-    /// Make what a release consists of: archives, checksums, krew manifests and index
+    /// Build the release archives, checksums, krew manifests and krew index
     Dist(dist::Dist),
     /// Start an etcd cluster, corrupt one member, diagnose it and repair it
     Demo(demo::Demo),
-    /// Install the programs with completion and manual pages, as kubectl and docker want them
+    /// Install the kubectl and Docker plugins with their completion scripts and manual pages
     Install(install::Install),
-    /// All the set-up, then every test
+    /// Install the test dependencies and run all tests
     Test(test::Test),
-    /// What takes longer than CI has
+    /// Run the soak tests, which take too long for CI
     Soak(soak::Soak),
     /// Install and unpack everything the lab and the tests need
     Setup(setup::Setup),
-    /// A real etcd cluster on real Docker engines, to break and heal
+    /// Manage a lab: a real etcd cluster for fault injection
     #[command(subcommand)]
     Lab(lab::Lab),
 }

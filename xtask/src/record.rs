@@ -21,7 +21,7 @@ const PANIC: &[&str] = &["panic: ", "fatal error: ", "unexpected fault address "
 const TARGET: usize = 2;
 
 /// Breaks the lab in each way in turn and writes the tail of the broken member's log and of a
-/// healthy one's, which tells of it, to `FOLDER/VERSION/FAULT[.peer].log`.
+/// healthy one's, which tells of it, to `DIR/VERSION/FAULT[.peer].log`.
 pub fn record(
     lab: &Lab,
     folder: &Path,
@@ -57,8 +57,8 @@ pub fn record(
         lab.heal()?;
         let healed = start.elapsed().as_secs_f64();
         let outcome = match broken {
-            Ok(()) => "shown".to_owned(),
-            Err(error) => format!("NOT shown: {error}"),
+            Ok(()) => "reproduced".to_owned(),
+            Err(error) => format!("NOT reproduced: {error}"),
         };
         printer.data(&format!(
             "{:28} {took:5.1} s  healed {healed:4.1} s  {outcome}",

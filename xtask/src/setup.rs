@@ -10,7 +10,7 @@ use lab::setup::{self, EtcdBinaries, EtcdRelease, KubernetesBinary};
 /// `cargo xtask setup`
 #[derive(Debug, Args)]
 pub struct Setup {
-    /// Only what this etcd release needs (else all of them)
+    /// Install only what this etcd release needs [default: all releases]
     #[arg(long, value_name = "VERSION", value_parser = |text: &str| text.parse::<EtcdRelease>())]
     etcd: Option<EtcdRelease>,
 }

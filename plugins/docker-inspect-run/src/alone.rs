@@ -26,7 +26,7 @@ pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
         match SocketAddr::from_abstract_name(name).and_then(|it| UnixListener::bind_addr(&it)) {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
                 ShownError::refused(format!("another run is in progress for \"{container}\""))
-                    .hinted("wait until it is done, then run this again"),
+                    .hinted("wait for it to finish, then run this command again"),
             ),
             // Where the system has no such names, nobody is kept out.
             other => Ok(Alone { _name: other.ok() }),

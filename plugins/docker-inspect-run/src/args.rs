@@ -19,7 +19,7 @@ Examples:
   docker-inspect-run --file inspect.json --redact
 
 Exit codes:
-  0 done, 1 failed, 2 wrong usage, 3 refused, 5 stopped by the user";
+  0 success, 1 failure, 2 invalid usage, 3 refused, 5 stopped by the user";
 
 /// Print the exact `docker run` command that created a container
 ///
@@ -70,7 +70,7 @@ pub enum Command {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Which containers")]
+#[command(next_help_heading = "Container selection")]
 pub struct Input {
     /// Containers by name or ID; - reads `docker inspect` output from stdin
     #[arg(value_name = "CONTAINER")]
@@ -80,7 +80,7 @@ pub struct Input {
     #[arg(short, long, conflicts_with = "containers")]
     pub all: bool,
 
-    /// Read saved `docker inspect` output instead of asking an engine
+    /// Read saved `docker inspect` output instead of querying an engine
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["all", "recreate"])]
     pub file: Option<PathBuf>,
 
@@ -123,9 +123,9 @@ pub struct Output {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// The command for a shell
+    /// A shell command
     Shell,
-    /// A JSON array of words
+    /// A JSON array of arguments
     Argv,
     /// A Compose file
     Compose,
@@ -174,7 +174,7 @@ impl Change {
                 .collect::<Result<Vec<_>, _>>()
         };
         if self.image.as_deref() == Some("") {
-            return Err(ShownError::usage("--image needs the image's name"));
+            return Err(ShownError::usage("--image requires an image name"));
         }
         Ok(Changes {
             set_args: pairs(&self.set_arg)?,
@@ -189,7 +189,7 @@ impl Change {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Compare and act")]
+#[command(next_help_heading = "Compare and re-create")]
 pub struct Act {
     /// Compare with container OTHER, or with the result of the printed command; secrets are masked
     #[arg(long, value_name = "OTHER", num_args = 0..=1)]
@@ -235,13 +235,13 @@ pub struct Act {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Engine (as for docker)")]
+#[command(next_help_heading = "Engine connection (same flags as docker)")]
 pub struct EngineArgs {
     /// Engine: unix:///path, ssh://user@host, tcp://host:port
     #[arg(short = 'H', long, value_name = "ADDRESS")]
     pub host: Option<String>,
 
-    /// docker context
+    /// Docker context
     #[arg(short = 'c', long, value_name = "NAME")]
     pub context: Option<String>,
 
@@ -269,11 +269,11 @@ pub struct EngineArgs {
     #[arg(long, value_name = "FILE")]
     pub tlskey: Option<PathBuf>,
 
-    /// Accepted for docker's sake
+    /// Accepted for compatibility with docker
     #[arg(short = 'D', long, hide = true)]
     pub debug: bool,
 
-    /// Accepted for docker's sake
+    /// Accepted for compatibility with docker
     #[arg(short = 'l', long, hide = true, value_name = "LEVEL")]
     pub log_level: Option<String>,
 }

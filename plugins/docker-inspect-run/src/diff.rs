@@ -17,7 +17,7 @@ pub async fn show(
     let mut sources = sources.into_iter();
     let (Some(source), None) = (sources.next(), sources.next()) else {
         return Err(ShownError::usage(
-            "--diff compares one container with another one",
+            "--diff requires exactly one container to compare",
         ));
     };
     let changes = cli.change.changes()?;

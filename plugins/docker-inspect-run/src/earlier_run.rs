@@ -51,7 +51,7 @@ pub async fn put_right(
             Ending::Forward => {
                 stays = true;
                 printer.note(&format!(
-                    "{run}, and the container that runs now stays; the old one is kept, stopped, as \"{}\"",
+                    "{run}, and the current container is left running; the old one is stopped and kept as \"{}\"",
                     kept_name(&old.name, &old.time)
                 ));
             }
@@ -74,6 +74,6 @@ fn refuse_unless_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownErro
         "a run for \"{name}\" that began at {time} on another machine may still be in progress"
     ))
     .hinted(
-        "if you are sure that it has stopped, add `--take-over`, or leave out `--yes` to be asked",
+        "if you are sure that it has stopped, add `--take-over`, or omit `--yes` to confirm interactively",
     ))
 }

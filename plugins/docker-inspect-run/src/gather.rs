@@ -31,8 +31,8 @@ pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
     }
     let names = &cli.input.containers;
     if names.is_empty() {
-        return Err(ShownError::usage("no container is named")
-            .hinted("name one, or all with `--all`; see them with `docker ps --all`"));
+        return Err(ShownError::usage("no container was specified")
+            .hinted("pass a container name or `--all`; list the names with `docker ps --all`"));
     }
     Ok(engine.sources(names).await?)
 }

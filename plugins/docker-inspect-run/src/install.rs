@@ -23,7 +23,7 @@ pub fn install(
         (None, None) => default_dir()?,
     };
     let failed = |path: &Path, error: std::io::Error| {
-        ShownError::failed(format!("\"{}\" cannot be created", path.display()))
+        ShownError::failed(format!("cannot create \"{}\"", path.display()))
             .caused_by(error)
             .hinted(
                 "choose another Docker plugin directory with `--dir`, such as \
@@ -32,7 +32,7 @@ pub fn install(
     };
     let program = std::env::current_exe()
         .and_then(|path| path.canonicalize())
-        .map_err(|error| ShownError::failed("cannot find this program's file").caused_by(error))?;
+        .map_err(|error| ShownError::failed("cannot find the path of this binary").caused_by(error))?;
     std::fs::create_dir_all(&dir).map_err(|error| failed(&dir, error))?;
     let link = dir.join(format!(
         "docker-{PLUGIN_NAME}{}",
@@ -41,13 +41,13 @@ pub fn install(
     if let Ok(found) = std::fs::symlink_metadata(&link) {
         let is_this = link.canonicalize().is_ok_and(|real| real == program);
         if is_this && !found.is_symlink() {
-            printer.note(&format!("\"{}\" is this program already", link.display()));
+            printer.note(&format!("\"{}\" is already this binary", link.display()));
             return Ok(());
         }
         // A link that leads nowhere is nobody's.
         if !is_this && link.exists() && !is_ours(&link) {
             return Err(ShownError::refused(format!(
-                "\"{}\" exists and is another program",
+                "\"{}\" already exists and is a different binary",
                 link.display()
             ))
             .hinted("check that file, move it elsewhere, and try again"));

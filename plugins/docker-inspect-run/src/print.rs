@@ -96,7 +96,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
                 spec.losses.push(Loss {
                     field: "NetworkSettings.Networks".to_owned(),
                     why: format!(
-                        "this engine takes one network in a request: connect {} afterwards",
+                        "this engine accepts only one network per request; connect {} afterwards",
                         others.join(", ")
                     ),
                     harmless: false,
@@ -105,7 +105,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
             if let Some(platform) = &request.platform {
                 spec.losses.push(Loss {
                     field: "ImageManifestDescriptor.platform".to_owned(),
-                    why: format!("it stands beside the request: create?platform={platform}"),
+                    why: format!("pass it as a query parameter: create?platform={platform}"),
                     harmless: false,
                 });
             }

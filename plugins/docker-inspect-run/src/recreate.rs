@@ -21,7 +21,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         return Err(ShownError::usage("--recreate needs exactly one container"));
     };
     if container == "-" {
-        let what = "--recreate works on an engine's container, not on saved data";
+        let what = "--recreate cannot be used with saved inspect output";
         return Err(ShownError::usage(what));
     }
     let changes = cli.change.changes()?;
@@ -38,7 +38,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let _alone = alone::take(&identity(&engine.info().await?, engine.host()), &name)?;
     let stays = earlier_run::put_right(&engine, &name, cli, asking, &stop).await?;
     if stays && is_done(&engine, &name, &changes).await? {
-        printer.note("the earlier run had made this change");
+        printer.note("the earlier run already made this change");
         let name = cli.change.name.as_ref().unwrap_or(&name);
         printer.data(&format!("container/{name} recreated"));
         return Ok(());
@@ -71,10 +71,10 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     match &done.old {
         Some(old) => {
             printer.note(&format!(
-                "the old container is kept, stopped, as \"{old}\"; remove it with `docker rm {old}`"
+                "the old container is stopped and kept as \"{old}\"; remove it with `docker rm {old}`"
             ));
         }
-        None => printer.note("the old container is removed"),
+        None => printer.note("the old container was removed"),
     }
     printer.data(&format!("container/{} recreated", plan.request.name));
     Ok(())
@@ -105,7 +105,7 @@ async fn plan(
     let mut prepared = prepare(source, changes, cli.output.fresh_volumes)?;
     say_changes(&prepared.changed, printer);
     for difference in new_image::apply(engine, &mut prepared, changes, printer).await? {
-        printer.note(&format!("by the new image: {}", difference.line));
+        printer.note(&format!("changed by the new image: {}", difference.line));
     }
     let mut request = prepared.request;
     for loss in &request.losses {
@@ -166,21 +166,22 @@ async fn warn_of_own_files(
     if cli.act.yes && !plan.remove_old {
         let name = &plan.name;
         return Err(ShownError::refused(format!(
-            "\"{name}\" was made with --rm: what it wrote outside its volumes is lost when it stops: {list}"
+            "\"{name}\" was created with --rm, so the data outside its volumes is lost when it \
+             stops: {list}"
         ))
         .hinted(format!(
-            "save it with `docker cp` or `docker commit {name}`; to discard it, add `--remove-old`, or leave out `--yes` to be asked"
+            "save it with `docker cp` or `docker commit {name}`; to discard it, add `--remove-old`, or omit `--yes` to confirm interactively"
         )));
     }
     printer.warning(&format!(
-        "what it wrote outside its volumes is removed with it: {list}"
+        "the data outside the old container's volumes will be deleted: {list}"
     ));
     Ok(())
 }
 
 fn describe(plan: &Plan, printer: Printer) {
     printer.note(&format!(
-        "\"{}\" is {}; a new one from \"{}\" takes its place",
+        "\"{}\" will be {}; a new container from image \"{}\" will replace it",
         plan.name,
         match (plan.up, plan.remove_old) {
             (true, false) => "stopped and kept",
@@ -191,11 +192,12 @@ fn describe(plan: &Plan, printer: Printer) {
         plan.request.image
     ));
     if !plan.start {
-        printer.note("it is not running, so the new one is not started either (`--start` does)");
+        printer.note("the container is not running, so the new one will not be started; add `--start` to \
+         start it");
     }
     for volume in &plan.request.anonymous_volumes {
         let what = if plan.fresh_volumes {
-            "gets a fresh volume, without the data"
+            "gets a new, empty volume"
         } else {
             "keeps its volume"
         };
@@ -203,7 +205,7 @@ fn describe(plan: &Plan, printer: Printer) {
     }
     if plan.vanishing.is_some() {
         printer.note(
-            "it was made with --rm and is removed when it stops; a rollback would re-create it from its saved settings and volumes",
+            "the container was created with --rm and is removed when it stops; a rollback would re-create it from its saved settings and volumes",
         );
     }
 }

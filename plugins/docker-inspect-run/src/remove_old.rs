@@ -12,11 +12,11 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if asks_for_more(cli)? {
         return Err(
             ShownError::usage("--remove-old cannot be combined with these flags")
-                .hinted("run the rest without it, or add `--recreate`"),
+                .hinted("run `--remove-old` separately, or add `--recreate`"),
         );
     }
     if cli.input.containers.is_empty() {
-        return Err(ShownError::usage("--remove-old needs the container's name"));
+        return Err(ShownError::usage("--remove-old requires a container name"));
     }
     let engine = gather::engine(&cli.engine)?;
     let names = removable(&engine, &cli.input.containers, &|text| {

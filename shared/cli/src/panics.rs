@@ -28,7 +28,7 @@ pub fn report_panics() {
 /// The place alone: a panic's own text may hold anything, a password included.
 fn fault(location: Option<&Location<'_>>) -> ShownError {
     let place = location.map_or_else(
-        || "an unknown place".to_owned(),
+        || "unknown location".to_owned(),
         |at| format!("{}:{}", source(at.file()), at.line()),
     );
     ShownError::failed(format!(

@@ -82,7 +82,7 @@ impl Explain for WalIdentityError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::NoSegment { dir } | Self::Io { path: dir, .. } => {
-                Some(format!("look at it with `ls -l {}`", dir.display()))
+                Some(format!("check it with `ls -l {}`", dir.display()))
             }
             Self::NotASegment => None,
         }

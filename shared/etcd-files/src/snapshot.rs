@@ -61,7 +61,7 @@ pub struct SnapshotSum {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The size is not that of pages with a sha256 behind them: the stream broke off.
-    #[error("the snapshot broke off after {bytes} bytes")]
+    #[error("the snapshot is truncated after {bytes} bytes")]
     BrokenOff {
         /// Bytes that came.
         bytes: u64,

@@ -246,7 +246,7 @@ pub enum Outcome {
 
 /// A line is not the helper's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the helper program printed a line that is not its own: {0:?}")]
+#[error("the helper binary printed an unexpected line: {0:?}")]
 pub struct NotALine(pub String);
 
 #[derive(Deserialize)]

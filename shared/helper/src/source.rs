@@ -19,14 +19,15 @@ impl HelperSource {
     pub fn program(&self, architecture: &str) -> Result<Vec<u8>, String> {
         if let Some(file) = &self.file {
             return std::fs::read(file)
-                .map_err(|error| format!("cannot read the helper program {file:?}: {error}"));
+                .map_err(|error| format!("cannot read the helper binary {file:?}: {error}"));
         }
         Architecture::from_name(architecture)
             .and_then(binary)
             .map(<[u8]>::to_vec)
             .ok_or_else(|| {
                 format!(
-                    "no helper program for nodes of architecture \"{architecture}\" is built in"
+                    "this build includes no helper binary for the node architecture \
+                     \"{architecture}\""
                 )
             })
     }

@@ -16,7 +16,7 @@ pub enum TlsError {
         why: String,
     },
     /// The text holds no PEM block of the kind that is needed.
-    #[error("\"{origin}\" holds no {role} in PEM form")]
+    #[error("\"{origin}\" contains no {role} in PEM format")]
     Empty {
         /// `CA certificate`, `certificate` or `private key`.
         role: &'static str,
@@ -34,7 +34,7 @@ pub enum TlsError {
         why: String,
     },
     /// A certificate without its key, or the other way round.
-    #[error("the client {have} \"{origin}\" is given without its {lacks}")]
+    #[error("the client {have} \"{origin}\" was specified without its {lacks}")]
     Half {
         /// `certificate` or `key`.
         have: &'static str,

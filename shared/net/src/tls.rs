@@ -158,7 +158,7 @@ fn certificates(role: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'sta
         .map_err(|_| TlsError::Invalid {
             role,
             origin: pem.origin.clone(),
-            why: "broken PEM".to_owned(),
+            why: "malformed PEM".to_owned(),
         })?;
     if list.is_empty() {
         return Err(TlsError::Empty {
@@ -180,7 +180,7 @@ fn private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>, TlsError> {
         _ => TlsError::Invalid {
             role: "private key",
             origin: pem.origin.clone(),
-            why: "broken PEM".to_owned(),
+            why: "malformed PEM".to_owned(),
         },
     })
 }
@@ -300,7 +300,7 @@ mod tests {
             assert!(text.contains("client.pem"), "{text}");
             // As text or as a list of bytes.
             assert!(
-                text.contains("broken PEM") && !text.contains("45, 45"),
+                text.contains("malformed PEM") && !text.contains("45, 45"),
                 "{text}"
             );
         }

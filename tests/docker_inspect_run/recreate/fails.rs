@@ -19,7 +19,7 @@ fn what_cannot_be_made_leaves_the_running_one_untouched() {
     );
     assert_eq!(out.code, Some(1));
     assert!(
-        out.stderr.contains("No such image") && out.stderr.contains("as it was before"),
+        out.stderr.contains("No such image") && out.stderr.contains("in its original state"),
         "{}",
         out.stderr
     );
@@ -193,7 +193,7 @@ fn a_vanishing_container_is_held_and_brought_back() {
         ],
     );
     assert_eq!(out.code, Some(1), "{}", out.stderr);
-    assert!(out.stderr.contains("made with --rm"), "{}", out.stderr);
+    assert!(out.stderr.contains("created with --rm"), "{}", out.stderr);
     let back = engine.inspect(&name);
     assert_eq!(back["HostConfig"]["AutoRemove"], true);
     assert_eq!(words(&back), ["--mode=one"]);
@@ -223,14 +223,14 @@ fn an_image_that_is_gone_ends_it_with_nothing_touched() {
     let printed = tool(engine, &[&name]);
     assert_eq!(printed.code, Some(0), "{}", printed.stderr);
     assert!(
-        printed.stderr.contains("the image is gone"),
+        printed.stderr.contains("the image no longer exists"),
         "{}",
         printed.stderr
     );
     let out = go(engine, &name);
     assert_eq!(out.code, Some(1), "{}", out.stderr);
     assert!(
-        out.stderr.contains("No such image") && out.stderr.contains("as it was before"),
+        out.stderr.contains("No such image") && out.stderr.contains("in its original state"),
         "{}",
         out.stderr
     );

@@ -167,7 +167,7 @@ fn the_image_may_have_lost_its_name() {
     assert_eq!(out.code, Some(0), "{}", out.stderr);
     assert!(
         out.stderr
-            .contains("is not this container's image any more"),
+            .contains("no longer refers to this container's image"),
         "{}",
         out.stderr
     );

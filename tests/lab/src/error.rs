@@ -17,7 +17,7 @@ pub enum LabError {
         install: String,
     },
     /// A program ran and failed.
-    #[error("`{command}` ended with {status}: {output}")]
+    #[error("`{command}` failed with {status}: {output}")]
     Command {
         /// The command line, shortened.
         command: String,
@@ -45,7 +45,7 @@ pub enum LabError {
         source: io::Error,
     },
     /// Something that was waited for did not come.
-    #[error("{what} did not happen within {seconds} s, last seen: {last}")]
+    #[error("timed out after {seconds} s waiting for {what}; last state: {last}")]
     Timeout {
         /// What was waited for.
         what: String,
@@ -58,7 +58,7 @@ pub enum LabError {
     #[error("{0}")]
     Value(String),
     /// A lab of that name is not there.
-    #[error("no lab named \"{name}\" is up (no file \"{}\")", state.display())]
+    #[error("no lab named \"{name}\" is running (\"{}\" does not exist)", state.display())]
     NoLab {
         /// Its name.
         name: String,
@@ -66,7 +66,7 @@ pub enum LabError {
         state: PathBuf,
     },
     /// A certificate could not be made.
-    #[error("cannot make a certificate for \"{subject}\"")]
+    #[error("cannot create a certificate for \"{subject}\"")]
     Certificate {
         /// Whose.
         subject: String,
@@ -108,10 +108,11 @@ impl Explain for LabError {
         match self {
             Self::Missing { install, .. } => Some(install.clone()),
             Self::NoLab { name, .. } => Some(format!(
-                "bring it up with `cargo xtask lab up --name {name}`"
+                "start it with `cargo xtask lab up --name {name}`"
             )),
             Self::Timeout { .. } => Some(
-                "look into the lab's folder (nodes/*/log) and end it with `cargo xtask lab down`"
+                "check nodes/*/log in the lab's directory, then remove the lab with `cargo xtask \
+                 lab down`"
                     .to_owned(),
             ),
             _ => None,

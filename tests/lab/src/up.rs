@@ -89,7 +89,7 @@ impl Lab {
             import(node, &tar, &image)?;
             Ok(engine)
         })?;
-        stage("nodes and their Docker engines are up");
+        stage("the nodes and their Docker engines are running");
         let state = State {
             engine_version: engines.into_iter().next().unwrap_or_default(),
             etcd_version: binaries.version.clone(),
@@ -133,7 +133,7 @@ impl Lab {
             api.wait_ready()?;
             api.create_nodes(self.nodes())?;
         }
-        stage("data is in it");
+        stage("the test data is loaded");
         let golden = Golden::of(&self.folder());
         at_once(members, |node| {
             node.stop_etcd()?;
@@ -190,7 +190,7 @@ fn claim(folder: &Path, spec: &LabSpec) -> Result<()> {
         Ok(()) => {}
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
             return Err(LabError::value(format!(
-                "a lab named \"{}\" is there already (take it down with `cargo xtask lab down \
+                "a lab named \"{}\" already exists (remove it with `cargo xtask lab down \
                  --name {}`)",
                 spec.name, spec.name
             )));

@@ -17,7 +17,7 @@ use super::pages::{FOLDERS, pages};
 /// `cargo xtask docs`
 #[derive(Debug, Args)]
 pub struct Docs {
-    /// Write nothing; fail when a page differs from what would be written
+    /// Fail if a generated page is out of date, without writing anything
     #[arg(long)]
     check: bool,
 }
@@ -33,17 +33,17 @@ impl Docs {
                 return Ok(ExitCode::SUCCESS);
             }
             return Err(ShownError::failed(format!(
-                "out of step with their data: {}",
+                "these pages are out of date: {}",
                 shown(&differing)
             ))
-            .hinted("write them with `cargo xtask docs`"));
+            .hinted("regenerate them with `cargo xtask docs`"));
         }
         write(&root, &pages, &differing).map_err(unusable)?;
         printer.note(&if differing.is_empty() {
-            format!("all {} pages are in step", pages.len())
+            format!("all {} pages are up to date", pages.len())
         } else {
             format!(
-                "written, or removed where nothing makes them any more: {}",
+                "updated or removed: {}",
                 shown(&differing)
             )
         });

@@ -46,5 +46,5 @@ fn host() -> Result<String, String> {
         .lines()
         .find_map(|line| line.strip_prefix("host: "))
         .map(str::to_owned)
-        .ok_or_else(|| "rustc does not tell its host".to_owned())
+        .ok_or_else(|| "rustc did not report its host target".to_owned())
 }

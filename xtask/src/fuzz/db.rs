@@ -22,13 +22,13 @@ const MOST_BYTES: u32 = 65_536;
 /// Arguments of `fuzz db`.
 #[derive(Debug, clap::Args)]
 pub struct FuzzDb {
-    /// How long in all, shared by the targets
+    /// Total duration, divided among the targets
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Only this one
+    /// Run only this target
     #[arg(long, value_enum)]
     target: Option<Target>,
-    /// Put small inputs that reached new code into fuzz/corpus
+    /// Save small inputs that reached new code in fuzz/corpus
     #[arg(long)]
     keep: bool,
 }
@@ -44,7 +44,7 @@ enum Target {
     Wal,
     /// A raft snapshot
     Raftsnap,
-    /// A whole data dir
+    /// A complete data directory
     Datadir,
 }
 
@@ -90,7 +90,7 @@ impl FuzzDb {
             }
             if self.keep {
                 let kept = run.keep().map_err(|error| failed(error.to_string()))?;
-                printer.note(&format!("{kept} inputs put into {}", run.seeds.display()));
+                printer.note(&format!("saved {kept} inputs in {}", run.seeds.display()));
             }
         }
         Ok(if is_good {

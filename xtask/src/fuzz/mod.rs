@@ -14,7 +14,7 @@ use cli::output::Printer;
 /// What can be fuzzed.
 #[derive(Debug, Subcommand)]
 pub enum Fuzz {
-    /// The readers of etcd's files, by libFuzzer, guided by coverage
+    /// Fuzz the readers of etcd's files with libFuzzer
     Db(db::FuzzDb),
 }
 

@@ -38,16 +38,16 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let helper = plugin.with_file_name(format!("kubectl_complete-{own}"));
     if !may_go(&helper, name) {
         return Err(ShownError::usage(format!(
-            "{:?} exists and is something else",
+            "{:?} already exists and is not this plugin's completion helper",
             helper.display()
         ))
         .hinted("check that file, move it elsewhere, and try again"));
     }
     link_program(Path::new(name), &helper).map_err(|error| {
-        ShownError::failed(format!("{:?} cannot be written", helper.display()))
+        ShownError::failed(format!("cannot write {:?}", helper.display()))
             .caused_by(error)
             .hinted(format!(
-                "run it as the owner of that directory, or link {:?} under the name {:?} into another \
+                "run this command as the owner of that directory, or link {:?} under the name {:?} into another \
                  directory on your PATH",
                 plugin.display(),
                 helper.file_name().unwrap_or_default().display()

@@ -128,7 +128,7 @@ impl Engine {
                 let found = self.http.ping(self.deadline).await?;
                 found.ok_or_else(|| EngineError::NotAnEngine {
                     host: self.host().to_owned(),
-                    why: "it names no API version".to_owned(),
+                    why: "it reports no API version".to_owned(),
                 })
             })
             .await

@@ -33,7 +33,7 @@ pub enum EngineError {
         folder: String,
     },
     /// A configuration or context file cannot be used.
-    #[error("cannot use docker's file \"{path}\": {why}")]
+    #[error("cannot use the docker configuration file \"{path}\": {why}")]
     ConfigFile {
         /// The file.
         path: String,
@@ -62,7 +62,7 @@ pub enum EngineError {
         host: String,
     },
     /// Nothing came back in time. The engine's state is unknown.
-    #[error("the docker engine at \"{host}\" did not answer within {seconds} s ({what})")]
+    #[error("the docker engine at \"{host}\" did not respond within {seconds} s ({what})")]
     TimedOut {
         /// The engine's address.
         host: String,
@@ -88,7 +88,7 @@ pub enum EngineError {
         why: &'static str,
     },
     /// The TLS handshake failed.
-    #[error("no TLS connection to the docker engine at \"{host}\": {why}")]
+    #[error("cannot establish a TLS connection to the docker engine at \"{host}\": {why}")]
     TlsHandshake {
         /// The engine's address.
         host: String,
@@ -104,7 +104,7 @@ pub enum EngineError {
         why: String,
     },
     /// What answers there is no docker engine.
-    #[error("what answers at \"{host}\" is not a docker engine: {why}")]
+    #[error("the server at \"{host}\" is not a docker engine: {why}")]
     NotAnEngine {
         /// The engine's address.
         host: String,
@@ -130,7 +130,7 @@ pub enum EngineError {
         message: String,
     },
     /// Another error status.
-    #[error("the docker engine answered {status} to {what}: {message}")]
+    #[error("the docker engine returned status {status} for {what}: {message}")]
     Api {
         /// HTTP status.
         status: u16,
@@ -140,7 +140,7 @@ pub enum EngineError {
         message: String,
     },
     /// The answer is not what the API promises.
-    #[error("the docker engine's answer to {what} cannot be read: {why}")]
+    #[error("cannot parse the docker engine's response to {what}: {why}")]
     BadAnswer {
         /// The call.
         what: String,
@@ -174,19 +174,19 @@ impl Explain for EngineError {
     fn hint(&self) -> Option<String> {
         let text = match self {
             Self::BadHost { .. } => {
-                "give `unix:///path`, `ssh://user@host`, `tcp://host:port` or `http://host:port`"
+                "use `unix:///path`, `ssh://user@host`, `tcp://host:port` or `http://host:port`"
             }
             Self::NoContext { .. } => "list the names with `docker context ls`",
             Self::SocketMissing { .. } => {
                 "check the engine with `systemctl status docker`, or select another one with `--host` or `--context`"
             }
             Self::PermissionDenied { .. } => {
-                "run it as root (`sudo`) or as a member of the socket's group (`sudo usermod -aG docker \"$USER\"`, then log in again)"
+                "run this command as root (`sudo`) or as a member of the socket's group (`sudo usermod -aG docker \"$USER\"`, then log in again)"
             }
             Self::Refused { .. } => "check that it is running with `systemctl status docker`",
             Self::Ssh { host, stderr } if stderr.contains("Host key verification") => {
                 return Some(format!(
-                    "connect once by hand to accept the host's key: `ssh {}`",
+                    "connect once manually to accept the host key: `ssh {}`",
                     login(host)
                 ));
             }
@@ -197,10 +197,10 @@ impl Explain for EngineError {
                 ));
             }
             Self::TlsHandshake { .. } => {
-                "give the files with `--tlscacert`, `--tlscert` and `--tlskey`, or their directory in DOCKER_CERT_PATH"
+                "pass `--tlscacert`, `--tlscert` and `--tlskey`, or set DOCKER_CERT_PATH to the directory with those files"
             }
             Self::NotAnEngine { .. } => {
-                "an engine behind TLS needs `--tlsverify` (or DOCKER_TLS_VERIFY=1)"
+                "if the engine uses TLS, add `--tlsverify` or set DOCKER_TLS_VERIFY=1"
             }
             Self::NotFound { message } if message.contains("No such container") => {
                 "list the names with `docker ps --all` on that engine"

@@ -85,13 +85,13 @@ impl DockerHost {
                 })
             }
             "ssh" => parse_ssh(rest).map_err(bad),
-            "npipe" if !cfg!(windows) => Err(bad("named pipes exist on windows only")),
+            "npipe" if !cfg!(windows) => Err(bad("named pipes are available only on Windows")),
             "npipe" if rest.starts_with("//./pipe/") => Ok(Self::NamedPipe {
                 path: PathBuf::from(rest),
             }),
-            "npipe" => Err(bad("a named pipe is `npipe:////./pipe/NAME`")),
+            "npipe" => Err(bad("a named pipe must have the form `npipe:////./pipe/NAME`")),
             "fd" => Err(bad("fd:// is for the engine, not for its clients")),
-            _ => Err(bad("the scheme is none of unix, ssh, tcp, http, https")),
+            _ => Err(bad("the scheme must be unix, ssh, tcp, http or https")),
         }
     }
 }

@@ -231,7 +231,7 @@ impl Http {
         let Some(message) = message else {
             let text = String::from_utf8_lossy(body);
             if text.contains("HTTP request to an HTTPS server") {
-                return self.no_engine("it wants TLS");
+                return self.no_engine("it requires TLS");
             }
             return self.no_engine(&format!("HTTP status {status} without a docker message"));
         };

@@ -64,7 +64,7 @@ impl EditedContainer {
         }
         for volume in request.anonymous_volumes.iter().filter(|_| !fresh_volumes) {
             lines.push(format!(
-                "Mounts[{}]: the same volume, now by its name {}",
+                "Mounts[{}]: the same volume, now mounted by its name {}",
                 visible(&volume.destination),
                 volume.name
             ));

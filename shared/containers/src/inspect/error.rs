@@ -73,7 +73,7 @@ impl Explain for InspectError {
                 Some("save it with `docker inspect CONTAINER > container.json`".to_owned())
             }
             Self::WrongThing { what, .. } if what.starts_with("an image") => Some(
-                "give the container's data to `--file` and the image's to `--image-file`"
+                "pass the container's data with `--file` and the image's with `--image-file`"
                     .to_owned(),
             ),
             Self::NoMatch { hint, .. } => hint.clone(),

@@ -181,7 +181,7 @@ impl Request {
             if source.engine.api.is_some() {
                 self.lose(
                     "Image",
-                    "the image is gone, so its defaults are printed as options",
+                    "the image no longer exists, so its defaults are printed as options",
                 );
             } else {
                 self.lose(
@@ -196,7 +196,7 @@ impl Request {
         if !same && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
-                "\"{word}\" is not this container's image any more, so the image ID is printed"
+                "\"{word}\" no longer refers to this container's image, so the image ID is printed"
             );
             self.lose("Config.Image", &why);
         }
@@ -304,7 +304,7 @@ impl Request {
         if !exact {
             self.lose(
                 "Config.Cmd",
-                "no entrypoint and command give it on this image",
+                "no combination of entrypoint and command reproduces it with this image",
             );
         }
         for key in ["User", "WorkingDir"] {
@@ -335,7 +335,7 @@ impl Request {
             // Saved output does not name the host, so there is nothing to compare with.
             self.losses.push(Loss {
                 field: "Config.Hostname".to_owned(),
-                why: format!("{hostname:?} is left out, because host networking uses the name of the host; add --hostname if it was set explicitly"),
+                why: format!("{hostname:?} is omitted, because host networking uses the name of the host; add --hostname if it was set explicitly"),
                 harmless: true,
             });
             self.config.shift_remove("Hostname");

@@ -148,7 +148,7 @@ impl RunSpec {
         }
         self.loss(
             field,
-            "it holds a NUL, which no command line can carry: left out",
+            "it is omitted, because a command line cannot contain a NUL character",
         );
         word.replace('\0', "")
     }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::json::{of, texts};
 
 pub(super) const MORE_PATHS: &str =
-    "it contains paths that are not known engine defaults, and no option sets single paths";
+    "it contains paths that are not known engine defaults, and no option sets individual paths";
 
 /// What `MaskedPaths` and `ReadonlyPaths` say beside the engine's own lists.
 #[derive(Default)]

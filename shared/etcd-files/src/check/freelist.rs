@@ -59,7 +59,7 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
     let in_file = page + pages <= ground.file_pages.min(ground.high_water);
     if !in_file || count.saturating_add(first) > room / 8 {
         return broken(
-            format!("it announces {count} pages, more than fit"),
+            format!("it claims {count} pages, more than it can hold"),
             Vec::new(),
         );
     }
@@ -85,7 +85,7 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
             let id = u64_at(entry, 0).unwrap_or(0);
             let fault = if id < 2 || id >= ground.high_water {
                 Some(FaultKind::FreelistBroken {
-                    why: format!("it holds page {id}"),
+                    why: format!("it lists page {id}"),
                 })
             } else if ground.visited.get(id) {
                 Some(FaultKind::ReachableFreed)

@@ -278,7 +278,7 @@ impl FaultKind {
                 overflow,
                 high_water,
             } => format!(
-                "the page claims {overflow} further pages, past the high-water mark {high_water} \
+                "the page claims {overflow} overflow pages, past the high-water mark {high_water} \
                  or the end of the file"
             ),
             Self::ElementsOutOfPage { count, fits } => {
@@ -301,12 +301,12 @@ impl FaultKind {
                 format!("the key of element {index} is the same as the one before it")
             }
             Self::KeyOutOfRange { index, .. } => format!(
-                "the key of element {index} lies outside the range its parent gives this page"
+                "the key of element {index} is outside the range that the parent page assigns to this page"
             ),
-            Self::EmptyBranch => "a branch page without children".to_owned(),
+            Self::EmptyBranch => "the branch page has no children".to_owned(),
             Self::TooDeep => "the tree is too deep to be valid".to_owned(),
             Self::BucketTooShort { bytes } => {
-                format!("a bucket of {bytes} bytes, too short for its header of 16")
+                format!("a bucket has {bytes} bytes, too few for its 16-byte header")
             }
             Self::InlineBucketBroken { why } => format!("the inline bucket is broken: {why}"),
             Self::NotABucket => "the root bucket contains a plain key".to_owned(),

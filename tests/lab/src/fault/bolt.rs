@@ -93,7 +93,7 @@ impl<'a> Bolt<'a> {
     pub(super) fn set_id(&mut self, at: usize, id: u64) -> Result<()> {
         self.bytes
             .get_mut(at..at + 8)
-            .ok_or_else(|| broken("a page ends early"))?
+            .ok_or_else(|| broken("a page is truncated"))?
             .copy_from_slice(&id.to_le_bytes());
         Ok(())
     }
@@ -154,7 +154,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> Result<[u8; N]> {
     bytes
         .get(at..at + N)
         .and_then(|slice| slice.try_into().ok())
-        .ok_or_else(|| broken("the file ends early"))
+        .ok_or_else(|| broken("the file is truncated"))
 }
 
 fn u16_at(bytes: &[u8], at: usize) -> Result<u16> {

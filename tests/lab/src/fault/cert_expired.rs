@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "cert-expired",
-    what: "the member's certificate ended three days ago",
+    what: "the member's certificate expired three days ago",
     apply,
     settled: settled::is_refused,
 };

@@ -53,22 +53,22 @@ pub(super) fn others<'a>(lab: &'a Lab, node: &Node) -> Result<Vec<&'a Node>> {
 pub(crate) fn make_follower(lab: &Lab, node: &Node) -> Result<()> {
     let others = others(lab, node)?;
     let ctl = lab.ctl();
-    let what = format!("another leader than {}", node.member_name());
+    let what = format!("a leader other than {}", node.member_name());
     wait::until(&what, PATIENCE, || {
         let Some(own) = entry(lab, &others, node)? else {
             return Ok(());
         };
         let heir = others.iter().find_map(|other| ctl.status(other).ok());
-        let heir = heir.ok_or("no other member answers")?;
+        let heir = heir.ok_or("no other member responds")?;
         if heir.leader == 0 {
-            return Err("an election is under way".to_owned());
+            return Err("an election is in progress".to_owned());
         }
         if heir.leader != own.id {
             return Ok(());
         }
         let asked = ctl.on([node]).arg("move-leader");
         let asked = asked.arg(format!("{:x}", heir.member)).ok();
-        Err(asked.map_or_else(|error| error.to_string(), |_| "just asked to go".to_owned()))
+        Err(asked.map_or_else(|error| error.to_string(), |_| "the leadership transfer was requested".to_owned()))
     })
 }
 

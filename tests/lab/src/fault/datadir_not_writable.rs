@@ -8,7 +8,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "datadir-not-writable",
-    what: "etcd runs as a user who may not write to the data folder",
+    what: "etcd runs as a user who cannot write to the data directory",
     apply,
     settled: settled::crash_loops,
 };

@@ -33,7 +33,7 @@ fn apply(_: &Lab, node: &Node) -> Result<()> {
             .arg(&db)
             .arg("true");
         if free.try_it() {
-            Err("not yet taken".to_owned())
+            Err("not yet acquired".to_owned())
         } else {
             Ok(())
         }

@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "db-truncated",
-    what: "the database file is cut off in its middle",
+    what: "the database file is truncated",
     apply,
     settled: settled::crash_loops,
 };

@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "disk-full",
-    what: "the small file system under the data folder is full",
+    what: "the file system of the data directory is full",
     apply,
     settled: |_, node| settled::log_says(node, &["no space left on device"]),
 };

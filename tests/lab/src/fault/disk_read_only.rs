@@ -8,7 +8,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "disk-read-only",
-    what: "the file system under the data folder is read-only",
+    what: "the file system of the data directory is read-only",
     apply,
     settled: settled::crash_loops,
 };

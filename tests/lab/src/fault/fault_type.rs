@@ -31,7 +31,7 @@ impl Fault {
         ALL.iter().find(|fault| fault.name == name).ok_or_else(|| {
             let names: Vec<&str> = ALL.iter().map(|fault| fault.name).collect();
             LabError::value(format!(
-                "no fault \"{name}\" (there are {})",
+                "unknown fault \"{name}\" (available: {})",
                 names.join(", ")
             ))
         })

@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "force-new-cluster-fired",
-    what: "that member was restarted: a cluster of its own now, the others shut out as removed",
+    what: "the member restarted with --force-new-cluster and rejects the others as removed",
     apply,
     settled: |lab, node| {
         for other in change::others(lab, node)? {

@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "foreign-single-member",
-    what: "a one-member cluster of its own answers at the member's address",
+    what: "a separate one-member cluster responds at the member's address",
     apply,
     settled: settled::does_answer,
 };

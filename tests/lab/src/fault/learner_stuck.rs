@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "learner-stuck",
-    what: "re-added as a learner that gets nothing from the leader and falls behind",
+    what: "re-added as a learner that receives nothing from the leader and falls behind",
     apply,
     settled: |lab, node| {
         // A tenth behind, and etcd does not promote it.

@@ -16,7 +16,7 @@ pub(super) const ONE: Fault = Fault {
 
 pub(super) const TWO: Fault = Fault {
     name: "two-down",
-    what: "the member and the next are stopped",
+    what: "the member and the next one are stopped",
     apply: |lab, node| stop(lab, node, 2),
     settled: |lab, node| quorum_is_missed(lab, node, 2),
 };
@@ -65,7 +65,7 @@ fn quorum_is_missed(lab: &Lab, node: &Node, count: usize) -> Result<()> {
         return Ok(());
     }
     let ctl = lab.ctl();
-    wait::until("the end of leadership", PATIENCE, || {
+    wait::until("the cluster to lose its leader", PATIENCE, || {
         for other in &left {
             let status = ctl.status(other).map_err(|error| error.to_string())?;
             if status.leader != 0 {

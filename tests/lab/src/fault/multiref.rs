@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "multiref",
-    what: "the database refers to one page twice (the incident)",
+    what: "the database refers to one page twice",
     apply,
     settled: settled::crash_loops,
 };

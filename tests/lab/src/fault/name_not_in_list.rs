@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "name-not-in-list",
-    what: "re-added, but started under a name that its own list does not have",
+    what: "re-added, but started with a name that is not in its --initial-cluster",
     apply,
     settled: settled::crash_loops,
 };

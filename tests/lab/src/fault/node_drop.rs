@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "node-drop",
-    what: "every packet from and to the node is dropped without a word",
+    what: "all packets to and from the node are silently dropped",
     apply,
     settled: settled::does_not_answer,
 };

@@ -8,7 +8,7 @@ use crate::node::{Node, ip};
 
 pub(super) const FAULT: Fault = Fault {
     name: "node-link-down",
-    what: "the node's network cable is out",
+    what: "the node's network link is down",
     apply,
     settled: settled::does_not_answer,
 };

@@ -9,7 +9,7 @@ use crate::wait::{self, PATIENCE};
 
 pub(super) const FAULT: Fault = Fault {
     name: "nospace-alarm",
-    what: "the database has reached its quota on one member: NOSPACE, every write refused",
+    what: "one member's database has reached its quota, so the NOSPACE alarm blocks all writes",
     apply,
     settled: |lab, node| {
         wait::until("the alarm", PATIENCE, || {

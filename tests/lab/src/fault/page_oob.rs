@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "page-oob",
-    what: "a page of the database bears a number beyond the last page's",
+    what: "a database page has an ID beyond the last page",
     apply,
     settled: settled::crash_loops,
 };

@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "page-zeroed",
-    what: "a page of the database holds nothing but zeros",
+    what: "a database page contains only zeros",
     apply,
     settled: settled::crash_loops,
 };

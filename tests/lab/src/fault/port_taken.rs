@@ -11,7 +11,7 @@ use crate::wait::{self, PATIENCE};
 
 pub(super) const FAULT: Fault = Fault {
     name: "port-taken",
-    what: "another process has the client port",
+    what: "another process listens on the client port",
     apply,
     settled: settled::crash_loops,
 };
@@ -22,7 +22,7 @@ fn apply(_: &Lab, node: &Node) -> Result<()> {
         .in_network(["socat", "TCP-LISTEN:2379,fork,reuseaddr", "PIPE"])
         .detach(&node.folder().join("var-log/port-taken.log"))?;
     process::note(&node.lab, &label(node, "port"), pid)?;
-    wait::until("the other process's listening", PATIENCE, || {
+    wait::until("the other process to listen", PATIENCE, || {
         let listening = node
             .in_network(["ss", "-Hltn", "sport = :2379"])
             .ok()

@@ -8,7 +8,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "process-paused",
-    what: "the etcd container is paused: its ports accept, nothing answers",
+    what: "the etcd container is paused: its ports accept connections but do not respond",
     apply,
     settled: settled::does_not_answer,
 };

@@ -33,13 +33,13 @@ pub(super) fn crash_loops(_: &Lab, node: &Node) -> Result<()> {
 /// The member does not answer a linearizable read.
 pub(super) fn does_not_answer(lab: &Lab, node: &Node) -> Result<()> {
     wait::until(
-        &format!("silence of etcd on {}", node.name),
+        &format!("etcd on {} to stop responding", node.name),
         PATIENCE,
         || {
             let read = lab.etcdctl_on([node]);
             let words = ["--command-timeout=2s", "--dial-timeout=1s", "get", "health"];
             if read.args(words).try_it() {
-                Err("it answers".to_owned())
+                Err("it still responds".to_owned())
             } else {
                 Ok(())
             }

@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "slow-disk",
-    what: "the disk under the data folder takes a second for a write",
+    what: "each write to the data directory takes one second",
     apply,
     settled: |lab, node| {
         settled::write_keys(lab, node, 20)?;

@@ -9,7 +9,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "stale-data-after-removal",
-    what: "the member was removed from the cluster, its data and container stayed",
+    what: "the member was removed from the cluster, but its data and container remain",
     apply,
     settled: settled::crash_loops,
 };

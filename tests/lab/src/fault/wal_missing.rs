@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "wal-missing",
-    what: "the write-ahead log is gone, the database is there",
+    what: "the write-ahead log is missing, but the database exists",
     apply,
     settled: settled::crash_loops,
 };

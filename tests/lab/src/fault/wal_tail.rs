@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "wal-tail",
-    what: "the end of the write-ahead log, entries it had acknowledged, is gone",
+    what: "acknowledged entries are missing from the end of the write-ahead log",
     apply,
     settled: settled::crash_loops,
 };

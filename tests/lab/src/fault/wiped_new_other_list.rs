@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub(super) const FAULT: Fault = Fault {
     name: "wiped-new-other-list",
-    what: "re-added with empty data, but started as `new` with another list (cluster ID mismatch)",
+    what: "re-added with empty data, but started as `new` with a different member list (cluster ID mismatch)",
     apply,
     settled: |_, node| settled::log_says(node, &["cluster ID mismatch"]),
 };

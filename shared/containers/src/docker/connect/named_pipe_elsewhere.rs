@@ -16,7 +16,7 @@ impl NamedPipe {
     pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
         Err(EngineError::Unsupported {
             host: name.to_owned(),
-            why: "named pipes exist on windows only",
+            why: "named pipes are available only on Windows",
         })
     }
 }

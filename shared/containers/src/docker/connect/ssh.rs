@@ -84,7 +84,7 @@ mod on_unix {
             ) else {
                 return Err(EngineError::Ssh {
                     host: name.to_owned(),
-                    stderr: "ssh gave no pipes".to_owned(),
+                    stderr: "cannot open pipes to ssh".to_owned(),
                 });
             };
             let complaint = tokio::spawn(async move {
@@ -283,7 +283,7 @@ mod elsewhere {
         ) -> Result<Stream, EngineError> {
             Err(EngineError::Unsupported {
                 host: name.to_owned(),
-                why: "ssh connections need a unix system; use tcp with TLS",
+                why: "ssh connections require a Unix system; use tcp with TLS",
             })
         }
     }

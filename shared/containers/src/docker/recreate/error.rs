@@ -9,7 +9,7 @@ use crate::docker::EngineError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecreateError {
     /// A step failed; the old container is as it was.
-    #[error("{step} failed, \"{name}\" is as it was before")]
+    #[error("{step} failed; \"{name}\" is in its original state")]
     Step {
         /// What was being done.
         step: String,
@@ -20,7 +20,7 @@ pub enum RecreateError {
         source: Box<EngineError>,
     },
     /// The new container did not come up; the old one is back.
-    #[error("the new container did not come up, \"{name}\" is as it was before: {why}")]
+    #[error("the new container failed to start; \"{name}\" is in its original state: {why}")]
     NotUp {
         /// The container.
         name: String,
@@ -28,7 +28,7 @@ pub enum RecreateError {
         why: String,
     },
     /// The new container is not what was asked for; the old one is back.
-    #[error("the new container differs from the request, \"{name}\" is as it was before: {why}")]
+    #[error("the new container differs from the request; \"{name}\" is in its original state: {why}")]
     NotTheSame {
         /// The container.
         name: String,
@@ -36,7 +36,7 @@ pub enum RecreateError {
         why: String,
     },
     /// The user stopped it; the old container is back.
-    #[error("stopped, \"{name}\" is as it was before")]
+    #[error("stopped; \"{name}\" is in its original state")]
     Interrupted {
         /// The container.
         name: String,
@@ -78,7 +78,7 @@ pub enum RecreateError {
     },
     /// The old container had `--rm`, vanished when its engine restarted and could not be made again.
     #[error(
-        "\"{name}\" was made with --rm, was removed when the engine restarted, and could not be re-created"
+        "\"{name}\" was created with --rm, was removed when the engine restarted, and could not be re-created"
     )]
     Lost {
         /// The container.
@@ -125,7 +125,7 @@ impl Explain for RecreateError {
             Self::Engine(error) => error.hint(),
             Self::Step { source, .. } => match &**source {
                 EngineError::NotFound { message } if message.contains("No such image") => Some(
-                    "bring the image to the engine first, with `docker pull` or `docker load`"
+                    "load the image first with `docker pull` or `docker load`"
                         .to_owned(),
                 ),
                 source => source.hint(),

@@ -131,10 +131,12 @@ async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateE
             let name = &plan.name;
             Err(RecreateError::Unfit {
                 why: format!(
-                    "this podman cannot change its restart policy \"{policy}\", so the old one could come back beside the new one"
+                    "this podman version cannot change its restart policy \"{policy}\", so the \
+                     old container could restart alongside the new one"
                 ),
                 hint: format!(
-                    "`docker-inspect-run {name}` prints its command: remove it and run that, or use podman 5"
+                    "use podman 5, or print the command with `docker-inspect-run {name}`, remove \
+                     the container and run that command"
                 ),
                 name: name.clone(),
             })
@@ -378,6 +380,6 @@ async fn gone(engine: &Engine, id: &str) -> Result<(), EngineError> {
         }
     }
     Err(EngineError::InConflict {
-        message: "it is still there after a minute".to_owned(),
+        message: "it still exists after one minute".to_owned(),
     })
 }

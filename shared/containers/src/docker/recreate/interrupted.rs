@@ -55,7 +55,8 @@ pub async fn refuse_last_copy(
             "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{next}\""
         ))
         .hinted(format!(
-            "look at it with `docker-inspect-run {next}`; `docker rename {next} {name}` and `docker start {name}` put it in its place"
+            "inspect it with `docker-inspect-run {next}`; to use it, run `docker rename {next} \
+             {name}` and `docker start {name}`"
         ))),
         Err(error) => Err(error.into()),
     }

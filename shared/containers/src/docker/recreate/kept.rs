@@ -25,7 +25,8 @@ pub async fn removable(
     for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {
         if ran_since(&engine.inspect_container(&name).await?, &time) {
             warn(&format!(
-                "\"{name}\" was started again after it had been put aside, so it stays: remove it with `docker rm {name}`"
+                "\"{name}\" was started again after it was replaced, so it is kept; remove it \
+                 with `docker rm {name}`"
             ));
         } else {
             kept.push((name, of));
@@ -58,10 +59,10 @@ async fn refuse_the_last(engine: &Engine, kept: &str, of: &str) -> Result<(), Sh
     match engine.inspect_named(of).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "there is no container \"{of}\": \"{kept}\" is all that is left of it"
+            "there is no container \"{of}\", and \"{kept}\" is its last copy"
         ))
         .hinted(format!(
-            "bring it back with `docker rename {kept} {of}`, or remove it with `docker rm {kept}`"
+            "restore it with `docker rename {kept} {of}`, or remove it with `docker rm {kept}`"
         ))),
         Err(error) => Err(error.into()),
     }

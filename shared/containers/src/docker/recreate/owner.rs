@@ -31,7 +31,8 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
             "it belongs to the pod \"{place}/{pod}\", which the kubelet would re-create"
         ))
         .hinted(
-            "change the pod: its manifest in /etc/kubernetes/manifests for a static one, else `kubectl edit`",
+            "change the pod with `kubectl edit`, or edit its manifest in \
+             /etc/kubernetes/manifests if it is a static pod",
         ));
     }
     // docker compose attaches all that it makes, also with `up --detach`.
@@ -46,12 +47,13 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
                 "it belongs to the compose project \"{project}\"; the old container would remain in the project, and `docker compose start` or `up` could start both on the same data"
             ))
             .hinted(
-                "add `--remove-old`: the old one is removed once the new one is up; or change the project's file and run `docker compose up`",
+                "add `--remove-old` to remove the old container once the new one is running, or \
+                 edit the Compose file and run `docker compose up`",
             ));
         }
-        let files = label("com.docker.compose.project.config_files").unwrap_or("its file");
+        let files = label("com.docker.compose.project.config_files").unwrap_or("file unknown");
         return Ok(Some(format!(
-            "it was made by docker compose (project \"{project}\", {files}): change it there too, or the next `up` reverts the change"
+            "it was created by docker compose (project \"{project}\", {files}): change it there too, or the next `up` reverts the change"
         )));
     }
     Ok(None)

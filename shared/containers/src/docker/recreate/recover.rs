@@ -197,7 +197,7 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
                 "an earlier run was interrupted, and someone has since started its copy of the old container, \"{aside}\""
             ),
             format!(
-                "to keep the copy, `docker rename {aside} {name}`, or else `docker rename {aside} {kept}`; then run this again"
+                "to use the copy: `docker rename {aside} {name}`; to set it aside: `docker rename {aside} {kept}`; then run this again"
             ),
         ),
     };

@@ -51,7 +51,7 @@ pub(super) async fn comes_up(
             let code = container.pointer("/State/ExitCode").and_then(Value::as_i64);
             let code = code.unwrap_or_default();
             let last = last_words(engine, id).await;
-            return Ok(Some(format!("it ended with exit code {code}{last}")));
+            return Ok(Some(format!("it stopped with exit code {code}{last}")));
         }
         let health = container
             .pointer("/State/Health/Status")
@@ -83,7 +83,7 @@ async fn last_words(engine: &Engine, id: &str) -> String {
                 .iter()
                 .map(|line| mask_text(&line.text).escape_debug().to_string())
                 .collect();
-            format!(", its log ends with: {}", texts.join(" | "))
+            format!("; its log ends with: {}", texts.join(" | "))
         }
         _ => String::new(),
     }

@@ -297,7 +297,7 @@ fn no_match(source: &Source, name: &str) -> InspectError {
         "see what the container runs with `docker inspect --format '{{.Path}} {{.Args}}' CONTAINER`"
     };
     InspectError::NoMatch {
-        why: format!("no argument --{name} of its own, and no variable for it"),
+        why: format!("the container sets no argument --{name} and no equivalent environment variable"),
         hint: Some(hint.to_owned()),
     }
 }

@@ -64,7 +64,8 @@ pub fn parse_name(text: &str) -> Result<String, InspectError> {
     }
     Err(InspectError::BadChange {
         value: text.to_owned(),
-        form: "a container's name: two or more of a-z, A-Z, 0-9, _ . -, a letter or digit first",
+        form: "a valid container name: use two or more of a-z, A-Z, 0-9, _ . -, starting with a letter \
+         or digit",
     })
 }
 

@@ -65,8 +65,8 @@ pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
 pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectError> {
     let Some(from) = get(source, name) else {
         return Err(InspectError::NoMatch {
-            why: format!("no variable {name}"),
-            hint: Some("the container's variables are in `docker inspect --format '{{.Config.Env}}' CONTAINER`".to_owned()),
+            why: format!("the container has no variable {name}"),
+            hint: Some("list its variables with `docker inspect --format '{{.Config.Env}}' CONTAINER`".to_owned()),
         });
     };
     let (mut asked, _) = env_asked_for(&own(source), &of_image(source));

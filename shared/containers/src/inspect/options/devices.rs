@@ -33,7 +33,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if client::takes_device_rule(rule) {
             spec.option("--device-cgroup-rule", rule, field);
         } else {
-            spec.loss(field, format!("docker refuses the rule {rule:?}"));
+            spec.loss(field, format!("docker rejects the rule {rule:?}"));
         }
     }
     for request in list(view.host("DeviceRequests")) {

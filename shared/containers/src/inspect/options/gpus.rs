@@ -58,7 +58,7 @@ fn gpus(request: &Value) -> Result<String, String> {
         fields.push(format!("device={}", devices.join(",")));
     }
     let [capabilities] = list(at(request, "Capabilities")) else {
-        return Err("--gpus makes exactly one list of capabilities".to_owned());
+        return Err("--gpus accepts only one list of capabilities".to_owned());
     };
     match texts(capabilities).as_slice() {
         ["gpu"] => {}

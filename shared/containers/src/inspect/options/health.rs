@@ -32,7 +32,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             for key in others.filter(|key| int(at(health, key)) != 0) {
                 spec.loss(
                     FIELD,
-                    format!("docker refuses {key} beside --no-healthcheck"),
+                    format!("docker rejects {key} together with --no-healthcheck"),
                 );
             }
             return;

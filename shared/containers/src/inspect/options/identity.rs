@@ -52,7 +52,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         );
     }
     if view.says("HostConfig.ContainerIDFile") {
-        let why = "the client's --cidfile is left out: docker refuses one that exists";
+        let why = "--cidfile is omitted, because docker fails if the file exists";
         spec.note("HostConfig.ContainerIDFile", why);
     }
 }

@@ -23,7 +23,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         spec.option("--log-driver", driver, field);
     }
     if driver == "none" && !options.is_empty() {
-        spec.loss(field, "docker refuses log options beside the driver none");
+        spec.loss(field, "docker rejects log options with the log driver \"none\"");
         return;
     }
     for (key, value) in options {

@@ -63,7 +63,7 @@ pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
             .unwrap_or_default();
         if value.trim() != value || (value.is_empty() && field.ends_with('=')) {
             let why =
-                format!("--mount takes no empty value and no blanks around one (of {target})");
+                format!("--mount does not accept empty values or surrounding spaces (in {target})");
             spec.loss(FIELD, why);
             return;
         }

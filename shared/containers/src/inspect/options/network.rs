@@ -50,7 +50,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     ] {
         for value in texts(view.field(field)) {
             if option == "--dns" && !client::takes_address(value) {
-                spec.loss(field, format!("docker refuses the address {value:?}"));
+                spec.loss(field, format!("docker rejects the address {value:?}"));
                 continue;
             }
             spec.option(option, value, field);
@@ -87,7 +87,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
         if bindings.is_empty() {
             spec.note(
                 field,
-                format!("{port} is named without a binding, which publishes nothing"),
+                format!("{port} has no binding, so it is not published"),
             );
             spec.option("--expose", port_word(port), field);
         }

@@ -89,7 +89,7 @@ fn words(view: &View<'_>, spec: &mut RunSpec) {
     if let (Some([]), true) = (entrypoint.as_deref(), is_empty(view.config("Cmd"))) {
         spec.loss(
             "Config.Cmd",
-            "docker refuses a container without entrypoint and command",
+            "docker rejects a container that has neither an entrypoint nor a command",
         );
     }
     let words = command

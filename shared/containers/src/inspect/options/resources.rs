@@ -133,7 +133,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if client::takes_ulimit(name, soft, hard) {
             spec.option("--ulimit", value, "HostConfig.Ulimits");
         } else {
-            spec.loss("HostConfig.Ulimits", format!("docker refuses {value:?}"));
+            spec.loss("HostConfig.Ulimits", format!("docker rejects {value:?}"));
         }
     }
     let shm = int(view.host("ShmSize"));

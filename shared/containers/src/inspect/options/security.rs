@@ -76,13 +76,13 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             && let Some(generic) = client::interface_sysctl(key)
         {
             spec.loss(field, format!(
-                "this engine rejects {key} in --sysctl, so it is left out; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
+                "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
                 text(value)
             ));
         } else if client::takes_sysctl(key) {
             key_value("--sysctl", field, key, text(value), spec);
         } else {
-            spec.loss(field, format!("docker refuses the name {key:?}"));
+            spec.loss(field, format!("docker rejects the name {key:?}"));
         }
     }
 }
@@ -97,7 +97,7 @@ fn security_option(value: &str, spec: &mut RunSpec) {
             if serde_json::from_str::<Value>(profile).is_err() {
                 spec.loss(
                     field,
-                    "the seccomp profile is not valid JSON, which docker refuses",
+                    "the seccomp profile is not valid JSON, which docker rejects",
                 );
                 return;
             }
@@ -119,7 +119,7 @@ fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
         );
     }
     for field in paths.single {
-        spec.loss(field, "no option sets single paths");
+        spec.loss(field, "no option sets individual paths");
     }
     for field in paths.more {
         spec.note(field, MORE_PATHS);

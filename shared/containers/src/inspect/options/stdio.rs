@@ -100,14 +100,14 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if asked != made {
             spec.note(
                 field,
-                format!("no options give {asked} here; this only affects how a client attaches"),
+                format!("no combination of options sets it to {asked}; this only affects how a client attaches"),
             );
         }
     }
     if asked.once != made.once {
         spec.loss(
             "Config.StdinOnce",
-            format!("no options give {} here", asked.once),
+            format!("no combination of options sets it to {}", asked.once),
         );
     }
 }

@@ -25,7 +25,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
             Some(OptValue::File { .. }) => {
                 lost.push((
                     option.field.clone(),
-                    "the option takes a file's name, and argv has no files",
+                    "the option requires a file, which `-o argv` cannot provide",
                 ));
             }
         }
@@ -33,7 +33,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     words.push(spec.image.clone());
     words.extend(spec.command.iter().cloned());
     if !spec.connects.is_empty() {
-        let why = "further networks need `docker network connect`: use `-o shell`";
+        let why = "additional networks need `docker network connect`: use `-o shell`";
         lost.push(("NetworkSettings.Networks".to_owned(), why));
     }
     if !spec.unset_variables.is_empty() {

@@ -69,7 +69,7 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
         }
     }
     let head = if redacted {
-        "# REDACTED: values are masked, this does not make the same container\n"
+        "# REDACTED: values are masked, so this does not create the same container\n"
     } else {
         ""
     };
@@ -136,7 +136,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
         file.lose(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
-        file.note("HostConfig.ContainerIDFile", "it is the client's own");
+        file.note("HostConfig.ContainerIDFile", "it is a setting of the docker client");
     }
     if let Some(seconds) = config("StopTimeout").as_i64() {
         file.set("stop_grace_period", json!(format!("{seconds}s")));
@@ -175,7 +175,7 @@ fn streams(request: &Request, file: &mut File) {
     {
         file.note(
             "Config.AttachStdout",
-            "compose makes it detached: this only affects how a client attaches",
+            "compose runs it detached; this only affects how a client attaches",
         );
     }
 }
@@ -197,7 +197,7 @@ fn environment(env: &Value, file: &mut File) {
     if env.iter().any(|entry| !entry.contains('=')) {
         file.lose(
             "Config.Env",
-            "compose gives a variable without a value the caller's, if it is set",
+            "compose reads a variable without a value from the caller's environment",
         );
     }
     file.set("environment", json!(env));
@@ -260,7 +260,7 @@ fn network(request: &Request, file: &mut File) {
             let field = "NetworkSettings.Networks";
             file.lose(
                 field,
-                "compose cannot have further networks beside a network mode",
+                "compose cannot combine additional networks with a network mode",
             );
         }
     }
@@ -271,7 +271,7 @@ fn network(request: &Request, file: &mut File) {
         if list(bindings).is_empty() {
             file.note(
                 "HostConfig.PortBindings",
-                format!("{port} is named without a binding, which publishes nothing"),
+                format!("{port} has no binding, so it is not published"),
             );
         }
         let Ok(target) = target.parse::<u16>() else {

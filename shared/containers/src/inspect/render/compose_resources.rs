@@ -122,7 +122,7 @@ fn security(request: &Request, file: &mut File) {
         options.retain(|option| !is_profile(option));
         file.lose(
             "HostConfig.SecurityOpt",
-            "compose takes a seccomp profile from a file only",
+            "compose reads a seccomp profile only from a file",
         );
     }
     let paths = system_paths_of(&request.host_config);
@@ -130,7 +130,7 @@ fn security(request: &Request, file: &mut File) {
         options.push(json!("systempaths=unconfined"));
     }
     for field in paths.single {
-        file.lose(field, "compose has no key for single paths");
+        file.lose(field, "compose has no key for individual paths");
     }
     for field in paths.more {
         file.note(field, MORE_PATHS);
@@ -201,7 +201,7 @@ fn devices(request: &Request, file: &mut File) {
         if capabilities.len() > 1 {
             file.lose(
                 "HostConfig.DeviceRequests",
-                "compose takes one list of capabilities",
+                "compose accepts only one list of capabilities",
             );
         }
         let first = capabilities.first().map(texts).unwrap_or_default();

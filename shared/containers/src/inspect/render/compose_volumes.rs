@@ -57,7 +57,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
     if !is_empty(host("VolumeDriver")) {
         file.lose(
             "HostConfig.VolumeDriver",
-            "compose sets a driver in each volume of its own",
+            "compose sets the driver per volume",
         );
     }
 }

@@ -34,9 +34,9 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
     let mut text = String::new();
     if spec.redacted {
         text.push_str(if style.one_line {
-            ": 'REDACTED: values are masked, this does not make the same container' && "
+            ": 'REDACTED: values are masked, so this does not create the same container' && "
         } else {
-            "# REDACTED: values are masked, this does not make the same container\n"
+            "# REDACTED: values are masked, so this does not create the same container\n"
         });
     }
     if !spec.unset_variables.is_empty() {

@@ -39,7 +39,7 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
     let opened = match files::open_folder(rustix::fs::CWD, path.as_c_str()) {
         Ok(opened) => opened,
         Err(Errno::NOENT) => return Ok(None),
-        Err(error) => return Err(("open folder", error)),
+        Err(error) => return Err(("open directory", error)),
     };
     let Some(first) = first(&opened, suffix).map_err(|error| ("list", error))? else {
         return Ok(None);

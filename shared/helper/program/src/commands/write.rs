@@ -86,7 +86,7 @@ fn write(
         } else {
             rustix::fs::rename(beside.as_c_str(), path).map_err(|error| ("rename", error))?;
         }
-        files::sync_parent(path.to_bytes()).map_err(|error| ("fsync folder", error))?;
+        files::sync_parent(path.to_bytes()).map_err(|error| ("fsync directory", error))?;
         Ok(bytes)
     })();
     if finished.is_err() {
