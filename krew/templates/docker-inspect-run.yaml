@@ -1,5 +1,5 @@
 # Template of krew's manifest: `cargo xtask dist` fills in version, archives and checksums.
-# krew can only make kubectl commands: here it is `kubectl docker-inspect-run`.
+# krew installs only kubectl plugins, so the command is `kubectl docker-inspect-run`.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
 metadata:
@@ -9,13 +9,14 @@ spec:
 {{homepage}}
   shortDescription: Print the docker run command of a container
   description: |
-    Prints the exact `docker run` command behind any container of a Docker or
+    Prints the exact `docker run` command for any container of a Docker or
     podman engine. It can also edit the command and re-create the container,
     keeping the old one.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl docker-inspect-run completion install
-    Access: a Docker engine (DOCKER_HOST, a docker context or --host), no API
-    server. As a docker subcommand: kubectl docker-inspect-run install-plugin
+    Access: a Docker engine (DOCKER_HOST, a docker context or --host). No API
+    server is needed. To add it as a docker subcommand:
+      kubectl docker-inspect-run install-plugin
   platforms:
 {{platforms}}

@@ -6,7 +6,7 @@ metadata:
 spec:
   version: {{version}}
 {{homepage}}
-  shortDescription: Diagnose etcd members and say what to do
+  shortDescription: Diagnose etcd members and suggest fixes
   description: |
     Finds the etcd members of a cluster and reports what is wrong, why, and
     what to do. It changes nothing, and it works when the API server is down.
