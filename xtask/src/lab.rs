@@ -90,7 +90,7 @@ pub struct Record {
     #[command(flatten)]
     which: Which,
     /// Output directory; the logs are saved in a subdirectory named after the etcd version
-    #[arg(long, default_value = "tests/fixtures/logs")]
+    #[arg(long, value_name = "DIR", default_value = "tests/fixtures/logs")]
     folder: PathBuf,
     /// Record only these faults
     faults: Vec<String>,

@@ -32,7 +32,9 @@ pub fn install(
     };
     let program = std::env::current_exe()
         .and_then(|path| path.canonicalize())
-        .map_err(|error| ShownError::failed("cannot find the path of this binary").caused_by(error))?;
+        .map_err(|error| {
+            ShownError::failed("cannot find the path of this binary").caused_by(error)
+        })?;
     std::fs::create_dir_all(&dir).map_err(|error| failed(&dir, error))?;
     let link = dir.join(format!(
         "docker-{PLUGIN_NAME}{}",

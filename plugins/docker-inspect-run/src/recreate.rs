@@ -192,8 +192,10 @@ fn describe(plan: &Plan, printer: Printer) {
         plan.request.image
     ));
     if !plan.start {
-        printer.note("the container is not running, so the new one will not be started; add `--start` to \
-         start it");
+        printer.note(
+            "the container is not running, so the new one will not be started; add `--start` to \
+         start it",
+        );
     }
     for volume in &plan.request.anonymous_volumes {
         let what = if plan.fresh_volumes {

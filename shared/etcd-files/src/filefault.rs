@@ -246,7 +246,9 @@ impl FileFaultKind {
             }
             Self::SnapshotBroken { why } => format!("the raft snapshot cannot be read: {why}"),
             Self::SnapshotName { index, term } => {
-                format!("the raft snapshot has index {index} and term {term}, which do not match its file name")
+                format!(
+                    "the raft snapshot has index {index} and term {term}, which do not match its file name"
+                )
             }
             Self::SnapshotNotInWal {
                 index,

@@ -46,7 +46,11 @@ fn what_serves_since_a_run_broke_off_is_never_removed() {
     assert!(running(engine, &name));
     let out = go(engine, &name);
     assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(out.stderr.contains("the current container is left running"), "{}", out.stderr);
+    assert!(
+        out.stderr.contains("the current container is left running"),
+        "{}",
+        out.stderr
+    );
     let all = names(engine, &name);
     assert_eq!(all.len(), 3, "{all:?}");
     assert!(all.iter().any(|one| engine.inspect(one)["Id"] == served));

@@ -107,9 +107,9 @@ impl Explain for LabError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Missing { install, .. } => Some(install.clone()),
-            Self::NoLab { name, .. } => Some(format!(
-                "start it with `cargo xtask lab up --name {name}`"
-            )),
+            Self::NoLab { name, .. } => {
+                Some(format!("start it with `cargo xtask lab up --name {name}`"))
+            }
             Self::Timeout { .. } => Some(
                 "check nodes/*/log in the lab's directory, then remove the lab with `cargo xtask \
                  lab down`"

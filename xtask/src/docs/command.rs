@@ -42,10 +42,7 @@ impl Docs {
         printer.note(&if differing.is_empty() {
             format!("all {} pages are up to date", pages.len())
         } else {
-            format!(
-                "updated or removed: {}",
-                shown(&differing)
-            )
+            format!("updated or removed: {}", shown(&differing))
         });
         Ok(ExitCode::SUCCESS)
     }

@@ -20,7 +20,8 @@ pub fn pages() -> Result<Vec<Page>, ShownError> {
     for (name, mut command) in programs {
         command.build();
         add(name, command, &mut pages).map_err(|error| {
-            ShownError::failed(format!("cannot generate the manual page for {name}")).caused_by(error)
+            ShownError::failed(format!("cannot generate the manual page for {name}"))
+                .caused_by(error)
         })?;
     }
     Ok(pages)

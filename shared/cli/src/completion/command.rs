@@ -3,7 +3,8 @@
 use base::error::ShownError;
 use clap::Subcommand;
 
-use super::{Shell, install_helper, script};
+use super::install::install_helper;
+use super::{Shell, script};
 use crate::output::Printer;
 
 /// `… completion COMMAND`, the same in all programs.

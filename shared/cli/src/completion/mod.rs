@@ -13,7 +13,7 @@ mod within;
 pub use answer::answer;
 pub use attach::attach;
 pub use command::CompletionCommand;
-pub use install::{install_helper, link_helper};
+pub use install::link_helper;
 pub use request::{asked, value_of};
 pub use script::{Shell, helper, script};
 pub use within::{PATIENCE, within};

@@ -89,7 +89,9 @@ impl DockerHost {
             "npipe" if rest.starts_with("//./pipe/") => Ok(Self::NamedPipe {
                 path: PathBuf::from(rest),
             }),
-            "npipe" => Err(bad("a named pipe must have the form `npipe:////./pipe/NAME`")),
+            "npipe" => Err(bad(
+                "a named pipe must have the form `npipe:////./pipe/NAME`",
+            )),
             "fd" => Err(bad("fd:// is for the engine, not for its clients")),
             _ => Err(bad("the scheme must be unix, ssh, tcp, http or https")),
         }

@@ -32,7 +32,6 @@ pub use archive::PathStat;
 pub use attach::Attached;
 pub use connect::TunnelStream;
 pub use containers::ListFilter;
-pub use context::{Context, load_context};
 pub use context_names::context_names;
 pub use engine::{Engine, Reply, query, segment};
 pub use error::EngineError;

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use net::{Pem, TlsMaterial};
 
-use super::{Context, DockerHost, EngineError, load_context};
+use super::context::{Context, load_context};
+use super::{DockerHost, EngineError};
 
 /// What the user asked for on the command line.
 #[derive(Debug, Clone, Default)]

@@ -27,22 +27,23 @@ mod source;
 mod spec;
 mod system_paths;
 
-pub use build::{run_spec, typed_command};
+pub use build::run_spec;
+pub(crate) use build::typed_command;
+pub(crate) use change::change_source;
 pub use change::{
-    Changed, Changes, StartWords, change_request, change_source, parse_name, parse_pair,
-    set_start_words, start_words, with_image,
+    Changed, Changes, StartWords, parse_name, parse_pair, set_start_words, start_words, with_image,
 };
 pub use diff::{Difference, diff};
 pub use edit::{EditedContainer, prepare};
 pub use endpoints::Endpoint;
 pub use error::InspectError;
-pub use made::differing_fields;
-pub use options::option_fields;
-pub use paths::same_path;
-pub use redact::{mask_entry, mask_field, mask_text, redact};
-pub use references::{referred_ids, resolve_references};
+pub(crate) use made::differing_fields;
+use redact::mask_field;
+pub use redact::{mask_entry, mask_text, redact};
+pub(crate) use references::referred_ids;
 pub use render::{ShellStyle, Verb, argv, compose, shell, visible, visible_json};
-pub use request::{AnonymousVolume, Request, names_image};
+pub use request::Request;
+pub(crate) use request::names_image;
 pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};
 pub use source::{EngineFacts, Source};
-pub use spec::{Connect, Loss, Opt, RunSpec, Value as OptValue};
+pub use spec::{Loss, RunSpec};

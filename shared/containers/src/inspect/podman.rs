@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::json::{at, flag, int, list, of, text, texts};
 use super::merge::strings;
-use super::{Request, Source};
+use super::{Endpoint, Source};
 
 /// podman's defaults of these (containers.conf(5)).
 const SHM_BYTES: i64 = 65_536_000;
@@ -14,11 +14,15 @@ const ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
 /// What docker allows by default and podman does not: it shows them as dropped.
 const NOT_ALLOWED: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
-/// Leaves out of `request` what podman adds by itself, and puts its words into docker's.
-pub(super) fn subtract(request: &mut Request, source: &Source) {
-    environment(request, source);
-    defaults(request, source);
-    let host = &mut request.host_config;
+/// Leaves out of a request what podman adds by itself, and puts its words into docker's.
+pub(super) fn subtract(
+    config: &mut Map<String, Value>,
+    host: &mut Map<String, Value>,
+    endpoints: &[Endpoint],
+    source: &Source,
+) {
+    config.insert("Env".to_owned(), environment(source));
+    defaults(config, host, source);
     for (key, own) in [
         ("UTSMode", "private"),
         ("PidMode", "private"),
@@ -54,11 +58,8 @@ pub(super) fn subtract(request: &mut Request, source: &Source) {
         })
         .collect();
     host.insert("Ulimits".to_owned(), json!(ulimits));
-    network(request);
-    if let Some(health) = request
-        .config
-        .get_mut("Healthcheck")
-        .and_then(Value::as_object_mut)
+    network(host, endpoints);
+    if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
         && texts(of(health, "Test")) == ["NONE"]
     {
         health.retain(|key, _| key == "Test");
@@ -66,17 +67,16 @@ pub(super) fn subtract(request: &mut Request, source: &Source) {
 }
 
 /// What it shows of a container that asked for nothing.
-fn defaults(request: &mut Request, source: &Source) {
+fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, source: &Source) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
     let given = |key: &str| image.map_or("", |image| text(at(image, key)));
     for (key, own) in [("WorkingDir", "/"), ("StopSignal", "15")] {
-        if given(key).is_empty() && text(of(&request.config, key)) == own {
-            request.config.shift_remove(key);
+        if given(key).is_empty() && text(of(config, key)) == own {
+            config.shift_remove(key);
         }
     }
     // Without any limit of memory it shows 0 for what nobody asked for, which would be a value of
     // its own; beside one it shows -1.
-    let host = &mut request.host_config;
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
     if limits.iter().all(|key| int(of(host, key)) == 0) && int(of(host, "MemorySwappiness")) == 0 {
         host.insert("MemorySwappiness".to_owned(), Value::Null);
@@ -84,18 +84,15 @@ fn defaults(request: &mut Request, source: &Source) {
 }
 
 /// It calls every network that users made "bridge": the first one is the one that was named.
-fn network(request: &mut Request) {
-    let mode = text(of(&request.host_config, "NetworkMode"));
-    let own = request
-        .endpoints
-        .iter()
-        .any(|endpoint| endpoint.network == mode);
+fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
+    let mode = text(of(host, "NetworkMode"));
+    let own = endpoints.iter().any(|endpoint| endpoint.network == mode);
     if mode == "bridge"
         && !own
-        && let Some(first) = request.endpoints.first()
+        && let Some(first) = endpoints.first()
     {
         let name = json!(first.network);
-        request.host_config.insert("NetworkMode".to_owned(), name);
+        host.insert("NetworkMode".to_owned(), name);
     }
 }
 
@@ -125,7 +122,7 @@ fn capabilities(host: &mut Map<String, Value>) {
 }
 
 /// podman puts its own variables among the user's, which it does not keep in order.
-fn environment(request: &mut Request, source: &Source) {
+fn environment(source: &Source) -> Value {
     let config = at(&source.container, "Config");
     let image = source
         .image
@@ -148,18 +145,22 @@ fn environment(request: &mut Request, source: &Source) {
         .into_iter()
         .filter(|entry| !own.contains(entry) && !image.iter().any(|given| given == entry))
         .collect();
-    request.config.insert("Env".to_owned(), json!(asked));
+    json!(asked)
 }
 
 /// Anonymous volumes stand among the binds, under the names that podman made up: gives them anew.
-pub(super) fn fresh_volumes(request: &mut Request, source: &Source) {
+pub(super) fn fresh_volumes(
+    config: &mut Map<String, Value>,
+    host: &mut Map<String, Value>,
+    source: &Source,
+) {
     let made_up = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image = source
         .image
         .as_ref()
         .map(|image| at(at(image, "Config"), "Volumes").clone());
     let mut kept = Vec::new();
-    for bind in texts(of(&request.host_config, "Binds")) {
+    for bind in texts(of(host, "Binds")) {
         let mut parts = bind.split(':');
         let (name, destination) = (
             parts.next().unwrap_or_default(),
@@ -173,7 +174,7 @@ pub(super) fn fresh_volumes(request: &mut Request, source: &Source) {
             .as_ref()
             .is_some_and(|volumes| volumes.get(destination).is_some());
         if !given {
-            let volumes = request.config.entry("Volumes").or_insert(Value::Null);
+            let volumes = config.entry("Volumes").or_insert(Value::Null);
             if !volumes.is_object() {
                 *volumes = json!({});
             }
@@ -182,5 +183,5 @@ pub(super) fn fresh_volumes(request: &mut Request, source: &Source) {
             }
         }
     }
-    request.host_config.insert("Binds".to_owned(), json!(kept));
+    host.insert("Binds".to_owned(), json!(kept));
 }

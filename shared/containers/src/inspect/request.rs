@@ -81,7 +81,12 @@ impl Request {
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::asked_for(source);
         if source.engine.podman {
-            podman::subtract(&mut request, source);
+            podman::subtract(
+                &mut request.config,
+                &mut request.host_config,
+                &request.endpoints,
+                source,
+            );
         }
         resolve_references(&mut request.host_config, &source.names);
         subtract_system_paths(&mut request.host_config);
@@ -124,7 +129,7 @@ impl Request {
     /// Gives anonymous volumes anew. Docker's stand nowhere in a request; podman's do.
     pub fn fresh_volumes(&mut self, source: &Source) {
         if source.engine.podman {
-            podman::fresh_volumes(self, source);
+            podman::fresh_volumes(&mut self.config, &mut self.host_config, source);
         }
     }
 

@@ -2,8 +2,19 @@
 
 use serde::Serialize;
 
-use super::log::Severity;
 use crate::layout::{MetaFault, type_text};
+
+/// What a fault means for the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Worth knowing, harmless.
+    Note,
+    /// Not damage, or damage that etcd gets over.
+    Warning,
+    /// Data is lost or etcd cannot use the file.
+    Damage,
+}
 
 /// One kind of damage with the numbers that tell it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

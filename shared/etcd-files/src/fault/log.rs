@@ -5,22 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::dies::EtcdText;
-use super::kind::FaultKind;
+use super::kind::{FaultKind, Severity};
 
 /// Faults told in full; more are only counted.
 pub(crate) const MAX_TOLD: usize = 1000;
-
-/// What a fault means for the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Severity {
-    /// Worth knowing, harmless.
-    Note,
-    /// Not damage, or damage that etcd gets over.
-    Warning,
-    /// Data is lost or etcd cannot use the file.
-    Damage,
-}
 
 /// One step on the way from the root of a bucket: page, and which child was taken there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -7,6 +7,6 @@ mod kind;
 mod log;
 
 pub use dies::{BboltAge, EtcdText};
-pub use kind::FaultKind;
-pub use log::{Fault, Place, Severity, Step};
+pub use kind::{FaultKind, Severity};
+pub use log::{Fault, Place, Step};
 pub(crate) use log::{FaultLog, MAX_TOLD};

@@ -6,46 +6,11 @@ use std::path::Path;
 
 use super::chain::Chain;
 use super::report::{SegmentReport, WalReport};
+use super::segment::{Segment, segment_name, segments_in};
 use crate::Progress;
 use crate::filefault::{FileFault, FileFaultKind};
 use crate::report::Verdict;
 use crate::source::{FileSource, Source};
-
-/// A segment by its name: `seq-index.wal`, both as 16 hex digits.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Segment {
-    pub(crate) sequence: u64,
-    pub(crate) first_index: u64,
-    pub(crate) name: String,
-}
-
-/// Takes a segment's name apart: sequence number and first raft index.
-pub fn segment_name(name: &str) -> Option<(u64, u64)> {
-    let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
-    let hex = |digits: &str| {
-        (digits.len() == 16)
-            .then(|| u64::from_str_radix(digits, 16).ok())
-            .flatten()
-    };
-    Some((hex(sequence)?, hex(index)?))
-}
-
-/// The segments of a directory in their order.
-pub(crate) fn segments_in(dir: &Path) -> io::Result<Vec<Segment>> {
-    let mut segments = Vec::new();
-    for entry in std::fs::read_dir(dir)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if let Some((sequence, first_index)) = segment_name(&name) {
-            segments.push(Segment {
-                sequence,
-                first_index,
-                name,
-            });
-        }
-    }
-    segments.sort();
-    Ok(segments)
-}
 
 /// Checks all segments in `dir`. `start` is the index of the raft snapshot that the member starts
 /// from, 0 without one: the segments before the one that holds it have no entry it needs
@@ -169,24 +134,5 @@ impl Chain {
             snapshots: self.snapshots,
             faults: self.faults,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_segment_is_named_by_two_numbers() {
-        assert_eq!(
-            segment_name("0000000000000001-00000000000001f4.wal"),
-            Some((1, 500))
-        );
-        assert_eq!(
-            segment_name("0000000000000001-00000000000001f4.wal.broken"),
-            None
-        );
-        assert_eq!(segment_name("1-2.wal"), None);
-        assert_eq!(segment_name("0.tmp"), None);
     }
 }

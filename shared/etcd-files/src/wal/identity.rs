@@ -6,9 +6,9 @@ use prost::Message as _;
 use serde::Serialize;
 use thiserror::Error;
 
-use super::directory::segments_in;
 use super::frame::{Frame, frame_at};
 use super::record::{Metadata, RecordKind};
+use super::segment::segments_in;
 use crate::source::{FileSource, Source};
 use crate::window::Window;
 

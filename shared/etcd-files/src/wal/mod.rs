@@ -10,11 +10,13 @@ mod identity;
 mod record;
 mod replay;
 mod report;
+mod segment;
 
 pub(crate) use chain::Chain;
-pub use directory::{check_wal, segment_name};
+pub use directory::check_wal;
 pub(crate) use frame::{Frame, frame_at};
 pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of};
 pub(crate) use record::{ConfStateMessage, RecordKind};
 pub use replay::{MemberChange, ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};
+pub use segment::segment_name;

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use prost::Message;
 
-use super::directory::segment_name;
 use super::frame::{Frame, frame_at};
 use super::record::{Record, RecordKind, State};
 use super::report::{EntryPosition, WalReport};
+use super::segment::segment_name;
 use crate::raftsnap::RaftSnapshot;
 use crate::source::FileSource;
 use crate::window::Window;

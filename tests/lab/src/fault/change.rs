@@ -68,7 +68,10 @@ pub(crate) fn make_follower(lab: &Lab, node: &Node) -> Result<()> {
         }
         let asked = ctl.on([node]).arg("move-leader");
         let asked = asked.arg(format!("{:x}", heir.member)).ok();
-        Err(asked.map_or_else(|error| error.to_string(), |_| "the leadership transfer was requested".to_owned()))
+        Err(asked.map_or_else(
+            |error| error.to_string(),
+            |_| "the leadership transfer was requested".to_owned(),
+        ))
     })
 }
 

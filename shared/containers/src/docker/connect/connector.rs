@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::stream::{Stream, TunnelStream};
+use super::stream::{Stream, TunnelStream, translate};
 use super::{named_pipe, ssh, tcp, tls, unix};
 use crate::docker::{DockerHost, Endpoint, EngineError};
 
@@ -180,21 +180,6 @@ impl tower::Service<http::Uri> for Connector {
     fn call(&mut self, _: http::Uri) -> Self::Future {
         let this = self.clone();
         Box::pin(async move { this.connect().await.map_err(Fault) })
-    }
-}
-
-/// Translates a system error of connecting.
-pub(super) fn translate(name: &str, error: &std::io::Error) -> EngineError {
-    use std::io::ErrorKind;
-    let host = name.to_owned();
-    match error.kind() {
-        ErrorKind::NotFound => EngineError::SocketMissing { host },
-        ErrorKind::PermissionDenied => EngineError::PermissionDenied { host },
-        ErrorKind::ConnectionRefused => EngineError::Refused { host },
-        _ => EngineError::Connection {
-            host,
-            why: error.to_string(),
-        },
     }
 }
 

@@ -32,7 +32,7 @@ impl NamedPipe {
                 Err(error) if error.raw_os_error() == Some(BUSY) => {
                     tokio::time::sleep(PAUSE).await;
                 }
-                Err(error) => return Err(super::connector::translate(name, &error)),
+                Err(error) => return Err(super::stream::translate(name, &error)),
             }
         }
     }

@@ -8,6 +8,8 @@ use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::docker::EngineError;
+
 /// What every transport yields.
 pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
@@ -52,5 +54,20 @@ impl hyper::rt::Write for Stream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+/// Translates a system error of connecting.
+pub(super) fn translate(name: &str, error: &std::io::Error) -> EngineError {
+    use std::io::ErrorKind;
+    let host = name.to_owned();
+    match error.kind() {
+        ErrorKind::NotFound => EngineError::SocketMissing { host },
+        ErrorKind::PermissionDenied => EngineError::PermissionDenied { host },
+        ErrorKind::ConnectionRefused => EngineError::Refused { host },
+        _ => EngineError::Connection {
+            host,
+            why: error.to_string(),
+        },
     }
 }

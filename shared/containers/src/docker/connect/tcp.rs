@@ -22,7 +22,7 @@ impl Tcp {
         let stream = TcpStream::connect((self.host.as_str(), self.port))
             .await
             .map_err(|error| {
-                match super::connector::translate(name, &error) {
+                match super::stream::translate(name, &error) {
                     // A name that does not resolve is no missing socket.
                     EngineError::SocketMissing { host } => EngineError::Connection {
                         host,

@@ -28,7 +28,9 @@ pub enum RecreateError {
         why: String,
     },
     /// The new container is not what was asked for; the old one is back.
-    #[error("the new container differs from the request; \"{name}\" is in its original state: {why}")]
+    #[error(
+        "the new container differs from the request; \"{name}\" is in its original state: {why}"
+    )]
     NotTheSame {
         /// The container.
         name: String,
@@ -124,10 +126,9 @@ impl Explain for RecreateError {
             Self::NotKept { rest, .. } => Some(format!("finish with `{rest}`")),
             Self::Engine(error) => error.hint(),
             Self::Step { source, .. } => match &**source {
-                EngineError::NotFound { message } if message.contains("No such image") => Some(
-                    "load the image first with `docker pull` or `docker load`"
-                        .to_owned(),
-                ),
+                EngineError::NotFound { message } if message.contains("No such image") => {
+                    Some("load the image first with `docker pull` or `docker load`".to_owned())
+                }
                 source => source.hint(),
             },
             _ => None,

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::changes::Changed;
+use super::changed::Changed;
 use super::environment;
 use crate::inspect::json::{at, text, texts};
 use crate::inspect::{InspectError, Source};
@@ -297,7 +297,9 @@ fn no_match(source: &Source, name: &str) -> InspectError {
         "see what the container runs with `docker inspect --format '{{.Path}} {{.Args}}' CONTAINER`"
     };
     InspectError::NoMatch {
-        why: format!("the container sets no argument --{name} and no equivalent environment variable"),
+        why: format!(
+            "the container sets no argument --{name} and no equivalent environment variable"
+        ),
         hint: Some(hint.to_owned()),
     }
 }

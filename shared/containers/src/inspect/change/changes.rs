@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::changed::Changed;
 use super::{arguments, environment};
 use crate::inspect::json::at;
 use crate::inspect::{InspectError, Request, Source};
@@ -23,17 +24,6 @@ pub struct Changes {
     pub image: Option<String>,
     /// `--name`.
     pub name: Option<String>,
-}
-
-/// One thing that was changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changed {
-    /// The field, such as `Config.Cmd`.
-    pub field: String,
-    /// What stood there; `None` where nothing did.
-    pub from: Option<String>,
-    /// What stands there now; `None` where nothing does.
-    pub to: Option<String>,
 }
 
 impl Changes {

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::changes::Changed;
+use super::changed::Changed;
 use crate::inspect::json::at;
 use crate::inspect::merge::{env_asked_for, strings};
 use crate::inspect::{InspectError, Source};
@@ -66,7 +66,10 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectE
     let Some(from) = get(source, name) else {
         return Err(InspectError::NoMatch {
             why: format!("the container has no variable {name}"),
-            hint: Some("list its variables with `docker inspect --format '{{.Config.Env}}' CONTAINER`".to_owned()),
+            hint: Some(
+                "list its variables with `docker inspect --format '{{.Config.Env}}' CONTAINER`"
+                    .to_owned(),
+            ),
         });
     };
     let (mut asked, _) = env_asked_for(&own(source), &of_image(source));

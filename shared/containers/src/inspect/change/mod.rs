@@ -3,11 +3,13 @@
 //! Changes on the way from a container to its command.
 
 mod arguments;
+mod changed;
 mod changes;
 mod environment;
 mod image;
 mod words;
 
-pub use changes::{Changed, Changes, change_request, change_source, parse_name, parse_pair};
+pub use changed::Changed;
+pub use changes::{Changes, change_request, change_source, parse_name, parse_pair};
 pub use image::with_image;
 pub use words::{StartWords, set_start_words, start_words};

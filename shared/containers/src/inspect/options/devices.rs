@@ -5,9 +5,8 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
 use super::gpus;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, list, text, texts};
 use crate::inspect::spec::RunSpec;
 

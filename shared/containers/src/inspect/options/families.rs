@@ -2,20 +2,13 @@
 
 use serde_json::Value;
 
-use super::view::View;
+use super::view::{Family, View};
 use super::{
     devices, health, identity, logging, mounts, network, process, resources, security, stdio,
 };
 use crate::inspect::json::is_empty;
 use crate::inspect::spec::RunSpec;
 use crate::inspect::{EngineFacts, Request, mask_field};
-
-/// One family of options.
-pub(super) struct Family {
-    /// The fields that it reads; a field that no family reads is never dropped in silence.
-    pub(super) fields: &'static [&'static str],
-    pub(super) emit: fn(&View<'_>, &mut RunSpec),
-}
 
 /// All families in the order in which their options are printed.
 const FAMILIES: &[Family] = &[
@@ -35,7 +28,7 @@ const FAMILIES: &[Family] = &[
 const SILENT: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
 
 /// Every field that some option prints.
-pub fn option_fields() -> impl Iterator<Item = &'static str> {
+fn option_fields() -> impl Iterator<Item = &'static str> {
     FAMILIES
         .iter()
         .flat_map(|family| family.fields.iter().copied())

@@ -4,8 +4,7 @@
 
 use base::shell::join;
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, int, texts};
 use crate::inspect::spec::RunSpec;
 

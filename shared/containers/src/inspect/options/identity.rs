@@ -2,8 +2,7 @@
 
 //! Name, platform, host name, labels, restart policy.
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{flag, int, pairs, text};
 use crate::inspect::spec::RunSpec;
 

@@ -2,8 +2,7 @@
 
 //! Log driver and its options.
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, pairs, text};
 use crate::inspect::spec::RunSpec;
 
@@ -23,7 +22,10 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         spec.option("--log-driver", driver, field);
     }
     if driver == "none" && !options.is_empty() {
-        spec.loss(field, "docker rejects log options with the log driver \"none\"");
+        spec.loss(
+            field,
+            "docker rejects log options with the log driver \"none\"",
+        );
         return;
     }
     for (key, value) in options {

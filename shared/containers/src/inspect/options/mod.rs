@@ -20,7 +20,6 @@ mod stdio;
 mod view;
 
 pub(super) use devices::device_word;
-pub use families::option_fields;
 pub(super) use families::{emit, unknown_fields};
 pub(super) use health::go_duration;
 pub(super) use mount_csv::unknown_keys;

@@ -2,9 +2,8 @@
 
 //! Volumes, bind mounts, tmpfs.
 
-use super::families::Family;
 use super::mount_csv;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 

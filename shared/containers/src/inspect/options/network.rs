@@ -5,9 +5,8 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
 use super::network_csv;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::endpoints::is_user_defined;
 use crate::inspect::json::{at, flag, list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;

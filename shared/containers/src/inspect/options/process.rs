@@ -4,8 +4,7 @@
 
 use serde_json::Value;
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{is_empty, text, texts};
 use crate::inspect::merge::strings;
 use crate::inspect::spec::RunSpec;

@@ -5,8 +5,7 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, flag, int, list, pairs, text};
 use crate::inspect::spec::RunSpec;
 

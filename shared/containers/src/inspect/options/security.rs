@@ -5,9 +5,8 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
 use super::identity::key_value;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{flag, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};

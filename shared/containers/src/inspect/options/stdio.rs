@@ -2,8 +2,7 @@
 
 //! Standard streams and terminal: what `-a`, `-d`, `-i` and `-t` set together.
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::flag;
 use crate::inspect::spec::RunSpec;
 

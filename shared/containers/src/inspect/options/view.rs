@@ -3,7 +3,15 @@
 use serde_json::Value;
 
 use crate::inspect::json::{is_empty, of};
+use crate::inspect::spec::RunSpec;
 use crate::inspect::{EngineFacts, Request};
+
+/// One family of options.
+pub(super) struct Family {
+    /// The fields that it reads; a field that no family reads is never dropped in silence.
+    pub(super) fields: &'static [&'static str],
+    pub(super) emit: fn(&View<'_>, &mut RunSpec),
+}
 
 /// What the families read.
 pub(super) struct View<'a> {

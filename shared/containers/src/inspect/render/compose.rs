@@ -2,52 +2,13 @@
 
 use serde_json::{Map, Value, json};
 
+use super::compose_file::File;
 use super::{compose_resources, compose_volumes, yaml};
 use crate::inspect::endpoints::is_user_defined;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
 use crate::inspect::options::{go_duration, unknown_fields};
 use crate::inspect::spec::Loss;
 use crate::inspect::{EngineFacts, Request};
-
-/// A Compose file under construction.
-#[derive(Default)]
-pub(super) struct File {
-    pub(super) service: Map<String, Value>,
-    pub(super) volumes: Map<String, Value>,
-    networks: Map<String, Value>,
-    pub(super) losses: Vec<Loss>,
-    links: Vec<String>,
-}
-
-impl File {
-    /// Sets a key of the service, unless it says nothing.
-    pub(super) fn set(&mut self, key: &str, value: Value) {
-        let says_nothing = matches!(&value, Value::Null)
-            || value.as_str().is_some_and(str::is_empty)
-            || value.as_array().is_some_and(Vec::is_empty)
-            || value.as_object().is_some_and(Map::is_empty);
-        if !says_nothing {
-            self.service.insert(key.to_owned(), value);
-        }
-    }
-
-    pub(super) fn lose(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: false,
-        });
-    }
-
-    /// Says that something is left out that changes nothing about how the container runs.
-    pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: true,
-        });
-    }
-}
 
 /// One or more containers as a Compose file (the Compose specification of docker compose v2),
 /// and what it cannot say. `$` is doubled, so that Compose puts nothing in its place.
@@ -136,7 +97,10 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
         file.lose(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
-        file.note("HostConfig.ContainerIDFile", "it is a setting of the docker client");
+        file.note(
+            "HostConfig.ContainerIDFile",
+            "it is a setting of the docker client",
+        );
     }
     if let Some(seconds) = config("StopTimeout").as_i64() {
         file.set("stop_grace_period", json!(format!("{seconds}s")));

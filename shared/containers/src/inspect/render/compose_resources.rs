@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::compose::File;
+use super::compose_file::File;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
 use crate::inspect::options::device_word;
 use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};

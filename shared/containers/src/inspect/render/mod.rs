@@ -4,6 +4,7 @@
 
 mod argv;
 mod compose;
+mod compose_file;
 mod compose_resources;
 mod compose_volumes;
 mod shell;

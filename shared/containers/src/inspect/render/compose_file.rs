@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde_json::{Map, Value};
+
+use crate::inspect::spec::Loss;
+
+/// A Compose file under construction.
+#[derive(Default)]
+pub(super) struct File {
+    pub(super) service: Map<String, Value>,
+    pub(super) volumes: Map<String, Value>,
+    pub(super) networks: Map<String, Value>,
+    pub(super) losses: Vec<Loss>,
+    pub(super) links: Vec<String>,
+}
+
+impl File {
+    /// Sets a key of the service, unless it says nothing.
+    pub(super) fn set(&mut self, key: &str, value: Value) {
+        let says_nothing = matches!(&value, Value::Null)
+            || value.as_str().is_some_and(str::is_empty)
+            || value.as_array().is_some_and(Vec::is_empty)
+            || value.as_object().is_some_and(Map::is_empty);
+        if !says_nothing {
+            self.service.insert(key.to_owned(), value);
+        }
+    }
+
+    pub(super) fn lose(&mut self, field: &str, why: impl Into<String>) {
+        self.losses.push(Loss {
+            field: field.to_owned(),
+            why: why.into(),
+            harmless: false,
+        });
+    }
+
+    /// Says that something is left out that changes nothing about how the container runs.
+    pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
+        self.losses.push(Loss {
+            field: field.to_owned(),
+            why: why.into(),
+            harmless: true,
+        });
+    }
+}
