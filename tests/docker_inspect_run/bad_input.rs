@@ -121,8 +121,14 @@ fn text_that_is_no_inspect_output() {
             .unwrap(),
     );
     refused(&missing, 2, "/no/such.json");
-    // Odd types inside are no reason to fall over.
+    // Wrong types in the checked fields are refused. Elsewhere they must not cause a panic.
     let odd = r#"[{"Id":"a","Name":7,"Config":{"Env":{},"Cmd":"x","Labels":[]},"HostConfig":{"Memory":"x","Binds":[1],"PortBindings":[],"Mounts":[{"BindOptions":3}],"RestartPolicy":[]},"NetworkSettings":{"Networks":[]}}]"#;
+    refused(
+        &tool_with_input(&["-"], odd),
+        1,
+        "Config.Env must be a list",
+    );
+    let odd = r#"[{"Id":"a","Name":7,"Config":{},"HostConfig":{"Mounts":[{"BindOptions":3}]},"NetworkSettings":{"Networks":[]}}]"#;
     let out = tool_with_input(&["-"], odd);
     assert_eq!(out.code, Some(0), "{}", out.stderr);
     assert!(out.stdout.starts_with("docker run"), "{}", out.stdout);

@@ -29,6 +29,15 @@ pub enum InspectError {
         /// `an image, not of a container`.
         what: &'static str,
     },
+    /// The value is not quoted, because it may be a secret.
+    #[error(
+        "{origin} is not the unmodified output of `docker inspect`: {field} must be {expected}"
+    )]
+    WrongType {
+        origin: String,
+        field: String,
+        expected: &'static str,
+    },
     #[error("{origin} is not UTF-8 or UTF-16 text")]
     NotText { origin: String },
     #[error("{origin} is larger than the limit of {} MiB", limit_bytes >> 20)]
@@ -69,7 +78,11 @@ impl Explain for InspectError {
         match self {
             Self::Crictl { .. } => Some("show its definition with `kubectl get pod POD --namespace NAMESPACE -o yaml`".to_owned()),
             Self::NoImage { .. } => Some("it is the infra container of a podman pod, or it was created with --rootfs; `podman inspect --format '{{.Config.CreateCommand}}' CONTAINER` shows its command".to_owned()),
-            Self::NotJson { .. } | Self::NotInspect { .. } | Self::NotText { .. } | Self::TooLarge { .. } => {
+            Self::NotJson { .. }
+            | Self::NotInspect { .. }
+            | Self::WrongType { .. }
+            | Self::NotText { .. }
+            | Self::TooLarge { .. } => {
                 Some("save it with `docker inspect CONTAINER > container.json`".to_owned())
             }
             Self::WrongThing { what, .. } if what.starts_with("an image") => Some(

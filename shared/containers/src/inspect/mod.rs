@@ -23,6 +23,7 @@ mod references;
 mod render;
 mod request;
 mod saved;
+mod saved_types;
 mod source;
 mod spec;
 mod system_paths;

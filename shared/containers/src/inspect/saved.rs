@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use serde_json::{Deserializer, Value};
 
 use super::json::{at, text};
+use super::saved_types::normalize;
 use super::{InspectError, Source, referred_ids};
 
 /// The size limit of saved output. One container takes about 10 KiB.
@@ -130,6 +131,13 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
             why: "it contains no container or image",
         });
     }
+    for object in &mut objects {
+        normalize(object).map_err(|(field, expected)| InspectError::WrongType {
+            origin: origin(),
+            field,
+            expected,
+        })?;
+    }
     Ok(objects)
 }
 
@@ -208,6 +216,46 @@ mod tests {
             commands(format!("{clean}\n{image}")).unwrap(),
             ["docker run --detach --name cam --network host cam"]
         );
+    }
+
+    #[test]
+    fn a_converted_value_is_read_or_refused_but_not_dropped() {
+        let with = |field: &str, value| {
+            let (section, key) = field.split_once('.').unwrap();
+            let mut container = container();
+            container["Path"] = json!("/my app");
+            container["Args"] = json!(["-v", "serve"]);
+            container[section][key] = value;
+            commands(container.to_string())
+        };
+        for (field, value, option) in [
+            ("HostConfig.Memory", json!(536_870_912.0), "--memory 512m"),
+            ("Config.Labels", json!({"Memory": "1"}), "--label Memory=1"),
+            ("Config.Entrypoint", json!("/app"), "--entrypoint /app"),
+            (
+                "Config.Entrypoint",
+                json!("/my app -v"),
+                "--entrypoint '/my app'",
+            ),
+        ] {
+            let command = with(field, value).unwrap().concat();
+            assert!(command.contains(option), "{command}");
+        }
+        for (field, value) in [
+            ("HostConfig.Memory", json!("512")),
+            ("HostConfig.Memory", json!(0.5)),
+            ("HostConfig.Privileged", json!("true")),
+            ("HostConfig.Binds", json!("/a:/b /c:/d")),
+            ("HostConfig.RestartPolicy", json!("@{Name=always}")),
+            (
+                "HostConfig.PortBindings",
+                json!({"80/tcp": [{"HostPort": 80}]}),
+            ),
+            ("Config.Entrypoint", json!("/other app")),
+        ] {
+            let error = with(field, value).unwrap_err().to_string();
+            assert!(error.contains(field), "{error}");
+        }
     }
 
     #[test]
