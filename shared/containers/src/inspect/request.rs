@@ -81,7 +81,12 @@ impl Request {
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::asked_for(source);
         if source.engine.podman {
-            podman::subtract(&mut request, source);
+            podman::subtract(
+                &mut request.config,
+                &mut request.host_config,
+                &request.endpoints,
+                source,
+            );
         }
         resolve_references(&mut request.host_config, &source.names);
         subtract_system_paths(&mut request.host_config);
@@ -124,7 +129,7 @@ impl Request {
     /// Gives anonymous volumes anew. Docker's stand nowhere in a request; podman's do.
     pub fn fresh_volumes(&mut self, source: &Source) {
         if source.engine.podman {
-            podman::fresh_volumes(self, source);
+            podman::fresh_volumes(&mut self.config, &mut self.host_config, source);
         }
     }
 
@@ -181,7 +186,7 @@ impl Request {
             if source.engine.api.is_some() {
                 self.lose(
                     "Image",
-                    "the image is gone, so its defaults are printed as options",
+                    "the image no longer exists, so its defaults are printed as options",
                 );
             } else {
                 self.lose(
@@ -196,7 +201,7 @@ impl Request {
         if !same && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
-                "\"{word}\" is not this container's image any more, so the image ID is printed"
+                "\"{word}\" no longer refers to this container's image, so the image ID is printed"
             );
             self.lose("Config.Image", &why);
         }
@@ -304,7 +309,7 @@ impl Request {
         if !exact {
             self.lose(
                 "Config.Cmd",
-                "no entrypoint and command give it on this image",
+                "no combination of entrypoint and command reproduces it with this image",
             );
         }
         for key in ["User", "WorkingDir"] {
@@ -335,7 +340,7 @@ impl Request {
             // Saved output does not name the host, so there is nothing to compare with.
             self.losses.push(Loss {
                 field: "Config.Hostname".to_owned(),
-                why: format!("{hostname:?} is left out, because host networking uses the name of the host; add --hostname if it was set explicitly"),
+                why: format!("{hostname:?} is omitted, because host networking uses the name of the host; add --hostname if it was set explicitly"),
                 harmless: true,
             });
             self.config.shift_remove("Hostname");

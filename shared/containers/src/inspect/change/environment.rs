@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::changes::Changed;
+use super::changed::Changed;
 use crate::inspect::json::at;
 use crate::inspect::merge::{env_asked_for, strings};
 use crate::inspect::{InspectError, Source};
@@ -65,8 +65,11 @@ pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
 pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectError> {
     let Some(from) = get(source, name) else {
         return Err(InspectError::NoMatch {
-            why: format!("no variable {name}"),
-            hint: Some("the container's variables are in `docker inspect --format '{{.Config.Env}}' CONTAINER`".to_owned()),
+            why: format!("the container has no variable {name}"),
+            hint: Some(
+                "list its variables with `docker inspect --format '{{.Config.Env}}' CONTAINER`"
+                    .to_owned(),
+            ),
         });
     };
     let (mut asked, _) = env_asked_for(&own(source), &of_image(source));

@@ -5,9 +5,8 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
 use super::gpus;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, list, text, texts};
 use crate::inspect::spec::RunSpec;
 
@@ -33,7 +32,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if client::takes_device_rule(rule) {
             spec.option("--device-cgroup-rule", rule, field);
         } else {
-            spec.loss(field, format!("docker refuses the rule {rule:?}"));
+            spec.loss(field, format!("docker rejects the rule {rule:?}"));
         }
     }
     for request in list(view.host("DeviceRequests")) {

@@ -4,8 +4,7 @@
 
 use base::shell::join;
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, int, texts};
 use crate::inspect::spec::RunSpec;
 
@@ -32,7 +31,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             for key in others.filter(|key| int(at(health, key)) != 0) {
                 spec.loss(
                     FIELD,
-                    format!("docker refuses {key} beside --no-healthcheck"),
+                    format!("docker rejects {key} together with --no-healthcheck"),
                 );
             }
             return;

@@ -2,8 +2,7 @@
 
 //! Name, platform, host name, labels, restart policy.
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{flag, int, pairs, text};
 use crate::inspect::spec::RunSpec;
 
@@ -52,7 +51,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         );
     }
     if view.says("HostConfig.ContainerIDFile") {
-        let why = "the client's --cidfile is left out: docker refuses one that exists";
+        let why = "--cidfile is omitted, because docker fails if the file exists";
         spec.note("HostConfig.ContainerIDFile", why);
     }
 }

@@ -5,9 +5,8 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
 use super::network_csv;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::endpoints::is_user_defined;
 use crate::inspect::json::{at, flag, list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
@@ -50,7 +49,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     ] {
         for value in texts(view.field(field)) {
             if option == "--dns" && !client::takes_address(value) {
-                spec.loss(field, format!("docker refuses the address {value:?}"));
+                spec.loss(field, format!("docker rejects the address {value:?}"));
                 continue;
             }
             spec.option(option, value, field);
@@ -87,7 +86,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
         if bindings.is_empty() {
             spec.note(
                 field,
-                format!("{port} is named without a binding, which publishes nothing"),
+                format!("{port} has no binding, so it is not published"),
             );
             spec.option("--expose", port_word(port), field);
         }

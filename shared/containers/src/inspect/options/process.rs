@@ -4,8 +4,7 @@
 
 use serde_json::Value;
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{is_empty, text, texts};
 use crate::inspect::merge::strings;
 use crate::inspect::spec::RunSpec;
@@ -89,7 +88,7 @@ fn words(view: &View<'_>, spec: &mut RunSpec) {
     if let (Some([]), true) = (entrypoint.as_deref(), is_empty(view.config("Cmd"))) {
         spec.loss(
             "Config.Cmd",
-            "docker refuses a container without entrypoint and command",
+            "docker rejects a container that has neither an entrypoint nor a command",
         );
     }
     let words = command

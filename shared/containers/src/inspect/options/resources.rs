@@ -5,8 +5,7 @@
 use serde_json::Value;
 
 use super::client;
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::{at, flag, int, list, pairs, text};
 use crate::inspect::spec::RunSpec;
 
@@ -133,7 +132,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if client::takes_ulimit(name, soft, hard) {
             spec.option("--ulimit", value, "HostConfig.Ulimits");
         } else {
-            spec.loss("HostConfig.Ulimits", format!("docker refuses {value:?}"));
+            spec.loss("HostConfig.Ulimits", format!("docker rejects {value:?}"));
         }
     }
     let shm = int(view.host("ShmSize"));

@@ -2,8 +2,7 @@
 
 //! Standard streams and terminal: what `-a`, `-d`, `-i` and `-t` set together.
 
-use super::families::Family;
-use super::view::View;
+use super::view::{Family, View};
 use crate::inspect::json::flag;
 use crate::inspect::spec::RunSpec;
 
@@ -100,14 +99,14 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         if asked != made {
             spec.note(
                 field,
-                format!("no options give {asked} here; this only affects how a client attaches"),
+                format!("no combination of options sets it to {asked}; this only affects how a client attaches"),
             );
         }
     }
     if asked.once != made.once {
         spec.loss(
             "Config.StdinOnce",
-            format!("no options give {} here", asked.once),
+            format!("no combination of options sets it to {}", asked.once),
         );
     }
 }

@@ -2,52 +2,13 @@
 
 use serde_json::{Map, Value, json};
 
+use super::compose_file::File;
 use super::{compose_resources, compose_volumes, yaml};
 use crate::inspect::endpoints::is_user_defined;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
 use crate::inspect::options::{go_duration, unknown_fields};
 use crate::inspect::spec::Loss;
 use crate::inspect::{EngineFacts, Request};
-
-/// A Compose file under construction.
-#[derive(Default)]
-pub(super) struct File {
-    pub(super) service: Map<String, Value>,
-    pub(super) volumes: Map<String, Value>,
-    networks: Map<String, Value>,
-    pub(super) losses: Vec<Loss>,
-    links: Vec<String>,
-}
-
-impl File {
-    /// Sets a key of the service, unless it says nothing.
-    pub(super) fn set(&mut self, key: &str, value: Value) {
-        let says_nothing = matches!(&value, Value::Null)
-            || value.as_str().is_some_and(str::is_empty)
-            || value.as_array().is_some_and(Vec::is_empty)
-            || value.as_object().is_some_and(Map::is_empty);
-        if !says_nothing {
-            self.service.insert(key.to_owned(), value);
-        }
-    }
-
-    pub(super) fn lose(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: false,
-        });
-    }
-
-    /// Says that something is left out that changes nothing about how the container runs.
-    pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: true,
-        });
-    }
-}
 
 /// One or more containers as a Compose file (the Compose specification of docker compose v2),
 /// and what it cannot say. `$` is doubled, so that Compose puts nothing in its place.
@@ -69,7 +30,7 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
         }
     }
     let head = if redacted {
-        "# REDACTED: values are masked, this does not make the same container\n"
+        "# REDACTED: values are masked, so this does not create the same container\n"
     } else {
         ""
     };
@@ -136,7 +97,10 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
         file.lose(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
-        file.note("HostConfig.ContainerIDFile", "it is the client's own");
+        file.note(
+            "HostConfig.ContainerIDFile",
+            "it is a setting of the docker client",
+        );
     }
     if let Some(seconds) = config("StopTimeout").as_i64() {
         file.set("stop_grace_period", json!(format!("{seconds}s")));
@@ -175,7 +139,7 @@ fn streams(request: &Request, file: &mut File) {
     {
         file.note(
             "Config.AttachStdout",
-            "compose makes it detached: this only affects how a client attaches",
+            "compose runs it detached; this only affects how a client attaches",
         );
     }
 }
@@ -197,7 +161,7 @@ fn environment(env: &Value, file: &mut File) {
     if env.iter().any(|entry| !entry.contains('=')) {
         file.lose(
             "Config.Env",
-            "compose gives a variable without a value the caller's, if it is set",
+            "compose reads a variable without a value from the caller's environment",
         );
     }
     file.set("environment", json!(env));
@@ -260,7 +224,7 @@ fn network(request: &Request, file: &mut File) {
             let field = "NetworkSettings.Networks";
             file.lose(
                 field,
-                "compose cannot have further networks beside a network mode",
+                "compose cannot combine additional networks with a network mode",
             );
         }
     }
@@ -271,7 +235,7 @@ fn network(request: &Request, file: &mut File) {
         if list(bindings).is_empty() {
             file.note(
                 "HostConfig.PortBindings",
-                format!("{port} is named without a binding, which publishes nothing"),
+                format!("{port} has no binding, so it is not published"),
             );
         }
         let Ok(target) = target.parse::<u16>() else {
