@@ -179,7 +179,7 @@ impl Traces {
 fn a_name_that_is_taken_is_refused() {
     let mut lab = shared();
     let error = Lab::up(lab.spec().clone()).unwrap_err().to_string();
-    assert!(error.contains("is there already"), "{error}");
+    assert!(error.contains("already exists"), "{error}");
     lab.wait_healthy(PATIENCE).unwrap();
     lab.only_looked();
 }
