@@ -224,7 +224,7 @@ fn http_and_https_mixed_up() {
     let lab = lab_to_look_at();
     let plain = lab.node(0).client_url().replace("https://", "http://");
     let answer = Run::new().args(["--endpoints", &plain, "-o", "json"]).run();
-    could_not_tell(&answer, "access-plain-http", "speaks TLS, not plain HTTP");
+    could_not_tell(&answer, "access-plain-http", "uses TLS, not plain HTTP");
 
     let server = http_server("{\"etcdserver\":\"3.5.0\"}");
     let tls = format!("https://{server}");
@@ -258,7 +258,7 @@ fn an_etcd_v2_and_something_that_is_no_etcd() {
             "json",
         ])
         .run();
-    could_not_tell(&answer, "access-not-etcd", "not as etcd");
+    could_not_tell(&answer, "access-not-etcd", "not from etcd");
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn a_managed_cluster_shows_no_etcd() {
         "node-role.kubernetes.io/etcd=true",
         "node-role.kubernetes.io/controlplane=true",
     ]);
-    complains(&answer, 1, "shows no etcd", "--endpoints");
+    complains(&answer, 1, "no etcd was found through the Kubernetes API", "--endpoints");
     assert!(answer.stderr.contains("managed"), "{answer:?}");
 }
 

@@ -143,7 +143,7 @@ fn it_is_named_with_the_api_server_stopped() {
     let report = answer.json();
     let notes = report["observation"]["access"]["notes"].to_string();
     assert!(
-        notes.contains("an earlier run saw"),
+        notes.contains("an earlier run cached"),
         "it says that it used the cache: {notes}"
     );
     let ids = findings(&report);

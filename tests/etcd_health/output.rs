@@ -198,7 +198,7 @@ fn watch_redraws_and_marks_what_changed() {
     };
     until("all 3 voting members are healthy");
     break_second(&lab, "one-down");
-    until("changed since the last round:");
+    until("changes since the last check:");
     until("+ member etcd-n2: unhealthy");
     // A round in which the others elect a leader has a verdict of its own.
     until("DEGRADED  ");

@@ -35,7 +35,7 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
 
 /// Every id with its title, rules first.
 pub fn explain_list() -> Result<String, ShownError> {
-    let mut out = String::from("Findings from what is observed:\n");
+    let mut out = String::from("Findings from the health check:\n");
     for (_, rule) in rules::catalogue() {
         let _ = writeln!(
             out,
@@ -49,7 +49,7 @@ pub fn explain_list() -> Result<String, ShownError> {
     for id in RefusalId::ALL {
         let _ = writeln!(out, "  {id:26}  {}", id.title());
     }
-    out.push_str("\nSignatures in logs:\n");
+    out.push_str("\nLog signatures:\n");
     out.push_str(&etcd_logs::explain_list(signatures()?));
     Ok(out)
 }

@@ -113,27 +113,26 @@ fn head(assessment: &Assessment, room: Room) -> String {
 /// Which cluster it is and how it was reached.
 pub(super) fn reached(assessment: &Assessment) -> String {
     let seen = &assessment.observation;
-    let mut facts = Vec::new();
-    if let Some(id) = seen.cluster_id {
-        facts.push(format!("cluster {id}"));
-    }
-    facts.push(format!(
-        "reached via {} ({})",
-        seen.access.via, seen.access.source
-    ));
+    let cluster = seen.cluster_id.map(|id| format!(" cluster {id}"));
+    let mut facts = vec![format!(
+        "Checked{} via {} ({})",
+        cluster.unwrap_or_default(),
+        seen.access.via,
+        seen.access.source
+    )];
     if let Some(kubernetes) = &seen.kubernetes {
         let context = kubernetes
             .context
             .as_deref()
-            .map(|c| format!(" of context {c}"))
+            .map(|c| format!(" for context {c}"))
             .unwrap_or_default();
         facts.push(match &kubernetes.reachable {
-            Some(Ok(())) => format!("API server{context} is reachable"),
-            Some(Err(_)) => format!("API server {} is unreachable", kubernetes.server),
-            None => format!("API server {} was not contacted", kubernetes.server),
+            Some(Ok(())) => format!("The API server{context} is reachable"),
+            Some(Err(_)) => format!("The API server {} is unreachable", kubernetes.server),
+            None => format!("The API server {} was not contacted", kubernetes.server),
         });
     }
-    facts.join(", ")
+    facts.join(". ") + "."
 }
 
 /// What a reader must know of where the list came from and of the way.

@@ -89,5 +89,5 @@ fn changes(before: &BTreeSet<String>, now: &BTreeSet<String>) -> String {
     if lines.is_empty() {
         return String::new();
     }
-    format!("changed since the last round:\n{}\n", lines.join("\n"))
+    format!("changes since the last check:\n{}\n", lines.join("\n"))
 }

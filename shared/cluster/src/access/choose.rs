@@ -48,8 +48,8 @@ pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
         .map(|(_, via)| *via)
         .ok_or_else(|| {
             ShownError::usage("cannot find an etcd cluster")
-            .caused_by("no flag, no ETCDCTL_ENDPOINTS, no kubeconfig with a current context, no \
-                        etcd files on this machine")
+            .caused_by("there are no access flags, no ETCDCTL_ENDPOINTS, no kubeconfig with a \
+                        current context, and no etcd files on this machine")
             .hinted(
                 "use `--kubeconfig FILE`, `--ssh USER@HOST`, `--endpoints URL,…` with `--cacert --cert --key`, \
                      `--docker-host URL`, or `--via local` on a node",

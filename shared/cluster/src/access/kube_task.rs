@@ -68,7 +68,7 @@ impl KubeTask {
             Err(KubeError::Other {
                 server: self.server.clone(),
                 what: "the nodes".to_owned(),
-                why: format!("asking ended early: {error}"),
+                why: format!("the request was interrupted: {error}"),
             })
         })
     }

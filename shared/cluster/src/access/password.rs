@@ -27,7 +27,7 @@ pub fn with_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
             .write_str(&question)
             .and_then(|()| terminal.read_secure_line());
         args.etcd.password = Some(answer.map_err(|error| {
-            ShownError::usage("no password can be read from the terminal")
+            ShownError::usage("cannot read a password from the terminal")
                 .caused_by(error)
                 .hinted("set `ETCDCTL_PASSWORD`")
         })?);

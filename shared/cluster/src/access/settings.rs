@@ -332,9 +332,9 @@ fn login(args: &AccessArgs, environment: &Environment) -> Result<Option<Login>, 
             password: password.to_owned(),
         })),
         Some((name, None)) => Err(ShownError::usage(format!(
-            "the etcd user {name:?} is given without a password"
+            "no password was specified for the etcd user {name:?}"
         ))
-        .hinted("set `ETCDCTL_PASSWORD`, or write `--user NAME:PASSWORD`")),
+        .hinted("set `ETCDCTL_PASSWORD`, or use `--user NAME:PASSWORD`")),
     }
 }
 

@@ -119,7 +119,7 @@ impl Dialer {
             let server_name = ServerName::try_from(endpoint.host.clone()).map_err(|_| {
                 EtcdError::BadEndpoint {
                     text: name.clone(),
-                    why: "its host is no name that a certificate can hold".to_owned(),
+                    why: "its host is not a valid TLS server name".to_owned(),
                 }
             })?;
             let stream = TlsConnector::from(Arc::new(config))
@@ -176,7 +176,7 @@ impl Dialer {
                 let known = fault.lock().ok().and_then(|fault| fault.clone());
                 known.unwrap_or_else(|| EtcdError::NotEtcd {
                     endpoint: name.clone(),
-                    why: "it does not speak HTTP/2".to_owned(),
+                    why: "it does not support HTTP/2".to_owned(),
                 })
             })?;
         Ok(Connection {

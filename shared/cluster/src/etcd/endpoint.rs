@@ -44,7 +44,7 @@ impl Endpoint {
         if !url.username().is_empty() || url.password().is_some() {
             return Err(EtcdError::BadEndpoint {
                 text: format!("{}://…", url.scheme()),
-                why: "user and password do not belong into an endpoint, use `--user`".to_owned(),
+                why: "it must not contain a user or password; use `--user` instead".to_owned(),
             });
         }
         let host = url

@@ -35,7 +35,7 @@ pub enum EtcdError {
         timeout: Duration,
     },
     /// Connected, and no TLS handshake came of it.
-    #[error("{endpoint} accepted the connection but did not end the TLS handshake within {}", seconds(*.timeout))]
+    #[error("{endpoint} accepted the connection but did not complete the TLS handshake within {}", seconds(*.timeout))]
     HandshakeTimeout {
         /// Where.
         endpoint: String,
@@ -53,7 +53,7 @@ pub enum EtcdError {
         timeout: Duration,
     },
     /// The network says no.
-    #[error("{endpoint} cannot be reached: {why}")]
+    #[error("{endpoint} is unreachable: {why}")]
     NoRoute {
         /// Where.
         endpoint: String,
@@ -69,7 +69,7 @@ pub enum EtcdError {
         why: String,
     },
     /// The server's certificate does not verify.
-    #[error("the certificate of {endpoint} is not accepted: {why}")]
+    #[error("the certificate of {endpoint} failed verification: {why}")]
     ServerCertificate {
         /// Where.
         endpoint: String,
@@ -87,7 +87,7 @@ pub enum EtcdError {
         why: String,
     },
     /// TLS failed otherwise.
-    #[error("TLS with {endpoint} failed: {why}")]
+    #[error("the TLS connection to {endpoint} failed: {why}")]
     Tls {
         /// Where.
         endpoint: String,
@@ -95,7 +95,7 @@ pub enum EtcdError {
         why: String,
     },
     /// http and https mixed up.
-    #[error("{endpoint} speaks {}", if *.server_is_plain { "plain HTTP, not TLS" } else { "TLS, not plain HTTP" })]
+    #[error("{endpoint} uses {}", if *.server_is_plain { "plain HTTP, not TLS" } else { "TLS, not plain HTTP" })]
     Scheme {
         /// Where.
         endpoint: String,
@@ -123,7 +123,7 @@ pub enum EtcdError {
         message: String,
     },
     /// The connection broke.
-    #[error("the connection to {endpoint} broke during {call}: {why}")]
+    #[error("the connection to {endpoint} was lost during {call}: {why}")]
     Broken {
         /// Where.
         endpoint: String,
@@ -277,7 +277,7 @@ impl EtcdError {
         if no_grpc.iter().any(|text| message.contains(text)) {
             return Self::NotEtcd {
                 endpoint: endpoint.to_owned(),
-                why: "it answers HTTP, but not as etcd".to_owned(),
+                why: "it sent an HTTP response that is not from etcd".to_owned(),
             };
         }
         match status.code() {
@@ -292,7 +292,7 @@ impl EtcdError {
                 Self::Broken {
                     endpoint: endpoint.to_owned(),
                     call: call.to_owned(),
-                    why: "the server closed it without an answer".to_owned(),
+                    why: "the server closed it without responding".to_owned(),
                 }
             }
             code => Self::Server {
@@ -349,11 +349,11 @@ fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
         ),
         CertificateError::UnknownIssuer => (
             ProbeErrorKind::UnknownCa,
-            "it is signed by another CA than the one given".to_owned(),
+            "it is signed by another CA, not the specified one".to_owned(),
         ),
         CertificateError::BadSignature => (
             ProbeErrorKind::UnknownCa,
-            "its signature does not match the CA given".to_owned(),
+            "its signature does not match the CA in use".to_owned(),
         ),
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => (
             ProbeErrorKind::CertificateName,
@@ -365,17 +365,18 @@ fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
 
 fn alert_words(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
-        AlertDescription::CertificateRequired => "it wants a client certificate and got none",
+        AlertDescription::CertificateRequired => "it requires a client certificate, but none was sent",
         AlertDescription::BadCertificate => {
-            "it does not accept the certificate given (none, of another CA, or for another use)"
+            "the client certificate is missing, is signed by another CA, or has the wrong key \
+             usage"
         }
-        AlertDescription::UnknownCA => "it does not know the CA of the certificate given",
-        AlertDescription::CertificateExpired => "the certificate given has expired",
+        AlertDescription::UnknownCA => "it does not trust the CA of the client certificate",
+        AlertDescription::CertificateExpired => "the client certificate has expired",
         AlertDescription::CertificateUnknown | AlertDescription::UnsupportedCertificate => {
-            "it does not accept the certificate given"
+            "it does not accept the client certificate"
         }
-        AlertDescription::AccessDenied => "it denies access",
-        AlertDescription::HandshakeFailure => "no common TLS parameters, or no client certificate",
+        AlertDescription::AccessDenied => "access was denied",
+        AlertDescription::HandshakeFailure => "there are no common TLS parameters, or the client certificate is missing",
         _ => return None,
     })
 }
@@ -391,26 +392,26 @@ impl Explain for EtcdError {
     fn hint(&self) -> Option<String> {
         Some(match self.class() {
             ProbeErrorKind::UnknownCa => {
-                "give the CA that signed etcd's certificates with `--cacert FILE`".to_owned()
+                "specify the CA that signed etcd's certificates with `--cacert FILE`".to_owned()
             }
             ProbeErrorKind::ClientCertificate => {
-                "give a client certificate of etcd's own CA with `--cert FILE --key FILE`"
+                "specify a client certificate signed by etcd's CA with `--cert FILE --key FILE`"
                     .to_owned()
             }
             ProbeErrorKind::CertificateName => {
-                "use an address that the certificate names in `--endpoints`".to_owned()
+                "set `--endpoints` to an address that the certificate is valid for".to_owned()
             }
             ProbeErrorKind::PlainHttp => match self {
                 Self::Scheme {
                     server_is_plain: true,
                     ..
-                } => "write the endpoint with http:// if that is meant, or name the TLS port"
+                } => "specify the TLS port, or use http:// in the endpoint to connect without TLS"
                     .to_owned(),
-                _ => "write the endpoint with https://".to_owned(),
+                _ => "use https:// in the endpoint".to_owned(),
             },
-            ProbeErrorKind::Auth => "give `--user NAME[:PASSWORD]`".to_owned(),
+            ProbeErrorKind::Auth => "specify an etcd user with `--user NAME[:PASSWORD]`".to_owned(),
             ProbeErrorKind::NotEtcd => {
-                "name etcd's client port (usually 2379) in `--endpoints`".to_owned()
+                "specify etcd's client port (usually 2379) in `--endpoints`".to_owned()
             }
             _ => return None,
         })

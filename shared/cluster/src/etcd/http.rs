@@ -134,9 +134,9 @@ fn from_hyper(endpoint: &Endpoint, call: &str, error: &hyper::Error) -> EtcdErro
     if error.is_parse() {
         return EtcdError::NotEtcd {
             endpoint: endpoint.to_string(),
-            why: "it does not speak HTTP".to_owned(),
+            why: "it does not support HTTP".to_owned(),
         };
     }
-    let why = "the server closed it without an answer".to_owned();
+    let why = "the server closed it without responding".to_owned();
     broken(endpoint, call, why)
 }

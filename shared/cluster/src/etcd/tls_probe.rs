@@ -62,7 +62,7 @@ impl TlsProbe {
             (None, Err(error)) => Err(error.clone()),
             (None, Ok(_)) => Err(EtcdError::Tls {
                 endpoint: endpoint.to_string(),
-                why: "the server showed no certificate".to_owned(),
+                why: "the server presented no certificate".to_owned(),
             }),
         };
         Self { facts, stream }

@@ -43,7 +43,7 @@ pub enum KubeError {
         why: String,
     },
     /// The API server does not answer.
-    #[error("the API server {server} cannot be reached: {why}")]
+    #[error("the API server {server} is unreachable: {why}")]
     Unreachable {
         /// Its address.
         server: String,
@@ -212,7 +212,7 @@ fn refused_upgrade(code: u16) -> &'static str {
         404 => "there is no such pod",
         400 => "the container is not running or does not exist",
         500 => "the kubelet rejected the request or is not responding",
-        502..=504 => "the node's kubelet cannot be reached",
+        502..=504 => "the node's kubelet is unreachable",
         _ => "refused",
     }
 }

@@ -369,7 +369,7 @@ impl Asker {
         if page.status != 200 {
             return Err(EtcdError::NotEtcd {
                 endpoint: endpoint.to_string(),
-                why: format!("/metrics answered {}", page.status),
+                why: format!("/metrics returned HTTP status {}", page.status),
             });
         }
         let values = parse_metrics(&page.body);
@@ -509,7 +509,7 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
         }
         Some(_) => return None,
         None => format!(
-            "it answers HTTP ({} on /version), but not as etcd",
+            "it sent an HTTP response that is not from etcd ({} on /version)",
             page.status
         ),
     };
@@ -523,7 +523,7 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
 fn by_etcdctl(told: Told, endpoint: Endpoint) -> Asked {
     fn untold<T>() -> Probe<T> {
         Probe::Skipped {
-            reason: "etcdctl in the pod does not tell it".to_owned(),
+            reason: "etcdctl in the pod does not report it".to_owned(),
         }
     }
     Asked {

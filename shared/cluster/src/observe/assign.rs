@@ -141,7 +141,7 @@ fn observed(answer: Option<Asked>, listed: Option<ListedMember>) -> MemberObserv
     };
     let linearizable_read = if learner && asked.linearizable_read.error().is_some() {
         Probe::Skipped {
-            reason: "a learner answers no linearizable reads".to_owned(),
+            reason: "a learner does not serve linearizable reads".to_owned(),
         }
     } else {
         asked.linearizable_read

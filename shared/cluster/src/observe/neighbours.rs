@@ -67,8 +67,8 @@ pub fn set_apart(
     let clients = beside.iter().flat_map(|other| &other.clients);
     let clients: Vec<String> = clients.map(authority).collect();
     Some(format!(
-        "another etcd cluster runs on the same nodes and is no part of this report: look at it with \
-         `--endpoints {}`",
+        "another etcd cluster runs on the same nodes and is not part of this report; check it \
+         with `--endpoints {}`",
         clients.join(",")
     ))
 }

@@ -180,9 +180,9 @@ pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) ->
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();
     Some(format!(
-        "{}, of {} members ({}): unless it was given up on purpose, that one has the data, \
-         and this one was started anew by mistake (on purpose: remove the file that \
-         `grep -l {} ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*` names)",
+        "{}, with {} members ({}). That cluster has the data, and this one may have been created \
+         by mistake. If the change was intended, delete the file listed by `grep -l {} \
+         ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*`",
         AccessReport::SEEN_BEFORE,
         cached.len(),
         names.join(", "),

@@ -13,7 +13,7 @@ use super::{Asked, Asker};
 
 /// The note of an election that was under way: of no account for who answers.
 const ELECTED_MEANWHILE: &str =
-    "the members were without a leader at first; asked again, they had elected one";
+    "the members had no leader at first, but elected one during the check";
 
 /// Why to ask once more before anything is concluded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub async fn take(asker: &Asker, asked: &[Asked], doubt: Doubt) -> SecondLook {
         return SecondLook {
             answers: with_new_status(&answering).await,
             note: Some(format!(
-                "a majority answers and confirms no read; asked again for {} s, it still does not",
+                "a majority responds, but no linearizable read succeeded in {} s of retries",
                 seconds(waited)
             )),
         };

@@ -23,13 +23,13 @@ pub(super) enum CopyError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// It is larger than was allowed.
-    #[error("it has {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
+    #[error("its size is {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
     TooLarge {
         /// Its size.
         bytes: u64,
     },
     /// There is no room for the copy.
-    #[error("there is no room for a copy of {} MiB in the folder for temporary files", bytes.div_ceil(1 << 20))]
+    #[error("the temporary directory does not have enough space for a copy of {} MiB", bytes.div_ceil(1 << 20))]
     NoRoom {
         /// Its size.
         bytes: u64,
@@ -75,7 +75,7 @@ pub(super) async fn copy_file(
     }
     drop(parts);
     let copied = copied.await;
-    Ok(copied.map_err(|_| io::Error::other("the writing ended early"))??)
+    Ok(copied.map_err(|_| io::Error::other("writing the file was interrupted"))??)
 }
 
 /// The first file of a tar.

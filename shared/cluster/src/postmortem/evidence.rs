@@ -31,8 +31,8 @@ pub(super) fn of_files(report: &FilesReport) -> Vec<String> {
 pub(super) fn of_database(report: &DbReport) -> Vec<String> {
     if is_sound(report) {
         return vec![
-            "every page of the database is sound now: look at memory and disk, and at what wrote \
-             the log"
+            "every page of the database is sound now; check the node's memory and disk, and \
+             which process wrote the log"
                 .to_owned(),
         ];
     }

@@ -168,7 +168,7 @@ async fn fetch(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>,
     let content = machine.read_range(path, 0, bytes).await?;
     // A mix of old and new pages would look like damage.
     if machine.metadata(path).await? != before {
-        return Err(std::io::Error::other("etcd wrote to the file meanwhile").into());
+        return Err(std::io::Error::other("etcd modified the file while it was being read").into());
     }
     Ok(content)
 }

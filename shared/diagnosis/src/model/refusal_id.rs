@@ -243,7 +243,7 @@ refusals! {
         "enough members for a quorum have intact data",
         "Starting or reconnecting them restores the quorum and loses nothing.";
     OldMajorityMayLive "old-majority-may-live":
-        "the members that cannot be reached could form a quorum",
+        "the unreachable members could form a quorum",
         "Two clusters would accept writes at the same time.";
     ClustersDiffer "clusters-differ":
         "the members' files or the snapshot belong to different clusters",

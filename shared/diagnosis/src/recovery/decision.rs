@@ -362,7 +362,7 @@ impl Evidence {
         if self.databases_disagree && self.requested.is_none() && self.snapshot.is_none() {
             return Some(Refusal::new(
                 RefusalId::NoSource,
-                "a CORRUPT alarm says that the databases differ, but not which one is wrong",
+                "a CORRUPT alarm shows that the databases differ, but not which one is wrong",
                 "compare them with `kubectl etcd-health db DIRECTORY`, then choose one with `--source NAME`",
             ));
         }

@@ -103,7 +103,7 @@ fn quorum_lost(view: &ClusterView<'_>) -> String {
     );
     if quorum.unknown_voters > 0 {
         let together = if quorum.unknown_voters >= quorum.quorum {
-            ", perhaps as a quorum of their own"
+            " with their own quorum"
         } else {
             ""
         };
@@ -120,7 +120,7 @@ fn unknown(view: &ClusterView<'_>) -> String {
         return "no etcd member was found".to_owned();
     }
     if view.members.iter().any(|m| m.seen.answered()) {
-        return "too few members answer to tell whether the cluster has a quorum".to_owned();
+        return "too few members responded to determine whether the cluster has a quorum".to_owned();
     }
     let noun = if view.observation.listed().next().is_some() {
         "members"

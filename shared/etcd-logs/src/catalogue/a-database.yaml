@@ -77,7 +77,7 @@ signatures:
     title: "a database page was overwritten by another page"
     cause: "page {page} of member/snap/db has the header of page {found}"
     meaning: >-
-      Newer bbolt compares the number in a page header with the place the page was read from.
+      Newer bbolt versions compare the number in a page header with the page's position in the file.
       They differ, so another page was written over this one.
     remedy: >-
       Replace this member while the others have quorum. If it is the only member, restore the
@@ -187,8 +187,8 @@ signatures:
     rank: 10
     title: "both meta pages of the database are invalid"
     meaning: >-
-      bbolt keeps two copies of its root record; neither passes its checksum any more, either
-      at open or while the file was in use.
+      bbolt keeps two copies of its root record. Both failed their checksum, either when the file
+      was opened or while it was in use.
     remedy: >-
       Replace this member while the others have quorum. If it is the only member, restore the
       latest snapshot.
@@ -232,8 +232,8 @@ signatures:
     rank: 12
     title: "the database file is truncated or unreadable"
     meaning: >-
-      The process touched a part of the memory-mapped database that the file does not have (it
-      is truncated), or the disk below it returned an I/O error.
+      etcd accessed the memory-mapped database beyond the end of the truncated file, or the disk
+      returned an I/O error.
     remedy: >-
       Check `dmesg` for I/O errors, and replace the disk if there are any. Then replace this
       member.
@@ -313,9 +313,9 @@ signatures:
     rank: 19
     title: "the database file is locked by another process"
     meaning: >-
-      etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd (or
-      another program) holds the file, or the disk is so slow that opening takes that long.
-      Meanwhile port 2379 answers nothing.
+      etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd or another
+      process holds the file, or the disk is so slow that opening takes that long. Port 2379 does
+      not respond during the wait.
     remedy: >-
       Find the process with `fuser -v DATA_DIR/member/snap/db` and stop it. A backup manifest in
       the static pod directory can start a second etcd. If no process has the file open, check
@@ -337,9 +337,9 @@ signatures:
     rank: 15
     title: "an offline check found freelist errors in the database"
     meaning: >-
-      Output of an offline bbolt check, never of a running etcd. An unreachable page that is
-      not free is a leak and loses nothing; a reachable page that is free will be overwritten,
-      which is real corruption.
+      This message comes from an offline bbolt check, never from a running etcd. An unreachable page
+      that is not free is a leak and loses nothing; a reachable page that is free will be
+      overwritten, which is real corruption.
     remedy: >-
       For "unreachable unfreed" pages, stop the member and run `etcdutl defrag`. For any other
       error, replace the member.
@@ -363,8 +363,8 @@ signatures:
     rank: 15
     title: "a snapshot file failed its integrity check"
     meaning: >-
-      `snapshot status` or `snapshot restore` found the file damaged, or without the hash that
-      `snapshot save` appends: then it is a bare copy of member/snap/db.
+      `snapshot status` or `snapshot restore` found that the file is damaged or lacks the hash that
+      `snapshot save` appends. A file without the hash is a plain copy of member/snap/db.
     remedy: >-
       Take a new snapshot from a healthy member. Use --skip-hash-check only for a trusted copy
       of member/snap/db.

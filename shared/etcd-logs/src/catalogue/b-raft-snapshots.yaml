@@ -8,8 +8,8 @@ signatures:
     rank: 16
     title: "a raft snapshot file is corrupt"
     meaning: >-
-      A .snap file fails its checksum or cannot be decoded. etcd renames it to .broken and
-      tries the one before.
+      A .snap file fails its checksum or cannot be decoded. etcd renames it to .broken and tries the
+      previous one.
     remedy: >-
       Check the disk for errors. If the member cannot start from an older raft snapshot, replace
       it.
@@ -35,7 +35,7 @@ signatures:
     rank: 17
     title: "a corrupt raft snapshot file was renamed"
     meaning: >-
-      The consequence of a corrupt raft snapshot: the file was renamed, or renaming it failed.
+      etcd found a corrupt raft snapshot and renamed the file, or failed to rename it.
     remedy: >-
       Keep the .broken files for analysis and check the disk.
     echo: true
@@ -72,8 +72,8 @@ signatures:
     rank: 11
     title: "the database file of a raft snapshot is missing"
     meaning: >-
-      The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or
-      lost power between writing the two, or the directory was put back incompletely.
+      The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or lost
+      power between writing the two, or the directory was only partly restored.
     remedy: >-
       Replace this member while the others have quorum. If it is the only member, restore the
       latest snapshot.
@@ -101,8 +101,8 @@ signatures:
     rank: 14
     title: "the member could not recover from its raft snapshot"
     meaning: >-
-      Start-up panicked while loading the raft snapshot. The error names the real reason,
-      often a missing .snap.db.
+      etcd panicked while loading the raft snapshot at startup. The error gives the cause, often a
+      missing .snap.db.
     remedy: >-
       Replace this member while the others have quorum. If it is the only member, restore the
       latest snapshot.
@@ -153,8 +153,8 @@ signatures:
     title: "the database file is missing"
     cause: "the database {path} is missing although a write-ahead log exists"
     meaning: >-
-      There is a write-ahead log but no member/snap/db: half of the data directory was deleted
-      or not restored.
+      There is a write-ahead log but no member/snap/db: part of the data directory was deleted or
+      not restored.
     remedy: >-
       Replace this member while the others have quorum. If it is the only member, restore the
       latest snapshot. Do not copy in a db file from another member or backup.
@@ -190,8 +190,8 @@ signatures:
     rank: 32
     title: "a database snapshot could not be transferred"
     meaning: >-
-      The leader sends its database to a new or lagging member and the transfer fails: network
-      trouble, or a full disk at the receiver.
+      The leader failed to send its database to a new or lagging member, because of a network
+      problem or a full disk on that member.
     remedy: >-
       Check free disk space on the receiving member, and the network between it and the leader.
     explained_by: [disk-full, disk-ro]

@@ -69,9 +69,9 @@ signatures:
     rank: 13
     title: "the write-ahead log cannot be opened"
     meaning: >-
-      WAL files are missing, unreadable, or there is a gap in their numbers. Moving only snap/
-      away has the same effect once old segments have been rotated out, because without a
-      snapshot etcd wants the log from its very beginning.
+      WAL files are missing, unreadable, or there is a gap in their numbers. Moving only snap/ away
+      has the same effect once old segments have been rotated out, because without a snapshot etcd
+      needs the entire log.
     remedy: >-
       Check that the data volume is mounted and readable. If member/snap was moved, move it
       back. Otherwise replace this member.
@@ -167,8 +167,8 @@ signatures:
     rank: 14
     title: "the write-ahead log cannot be written"
     meaning: >-
-      Appending to the WAL or deleting an old segment failed and etcd stopped: disk full,
-      read-only, or an I/O error.
+      Appending to the WAL or deleting an old segment failed and etcd stopped. The disk is full or
+      read-only, or it returned an I/O error.
     remedy: >-
       Check the disk for free space, I/O errors and permissions, then restart the member.
     explained_by: [disk-full, disk-ro, perm]

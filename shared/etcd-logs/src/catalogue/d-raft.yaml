@@ -53,8 +53,8 @@ signatures:
     title: "members have conflicting raft histories"
     cause: "raft entry {entry} conflicts with a committed entry (committed up to {committed})"
     meaning: >-
-      A peer sent an entry that contradicts one already committed here: a member of a restored
-      or forced new cluster talks to the old one.
+      A peer sent an entry that contradicts one already committed here: a member of a restored or
+      forced new cluster is connected to the old cluster.
     remedy: >-
       Find out which members the API server uses and which have the higher revision. Stop the
       other members and replace them one at a time.
@@ -134,8 +134,7 @@ signatures:
     rank: 54
     title: "the leader stepped down because it lost quorum"
     meaning: >-
-      The leader heard nothing from a majority for a whole election timeout and gave up its
-      role.
+      The leader had no response from a majority within the election timeout, so it stepped down.
     remedy: >-
       Start the members that are down, or restore the network between the members.
     over_when: [ready, leader]

@@ -55,8 +55,8 @@ signatures:
     title: "a peer expects another member at this address"
     cause: "a peer expects member {got} here, but this is member {want}"
     meaning: >-
-      Messages arrive for a member id that is not this one: a stale entry in the member list,
-      a re-used address, or an old member that still runs.
+      This member receives messages for another member ID. The cause is a stale entry in the member
+      list, a reused address, or an old member that is still running.
     remedy: >-
       Compare `etcdctl member list` with the ID that each member logs at startup. Run `kubectl
       etcd-health` before removing an entry, because its member may only be stopped.
@@ -112,7 +112,7 @@ signatures:
     title: "a removed member is still running"
     cause: "the removed member {peer} is still running and connects to this member"
     meaning: >-
-      A member that was removed from the cluster keeps talking to this one with its old data.
+      A member that was removed from the cluster keeps connecting to this one with its old data.
     remedy: >-
       Stop the removed member, and move its data directory aside before it joins again.
     echo: true
@@ -141,10 +141,10 @@ signatures:
     title: "this member was removed from the cluster"
     cause: "member {member} was permanently removed from the cluster; its data directory cannot be used again"
     meaning: >-
-      The data directory belongs to a member id that was removed, and etcd never accepts such
-      an id again. A wiped member started with state "new" and the original list gets the same
-      id and ends here too. The process ends with exit code 0, so a restart policy
-      "on-failure" leaves it down.
+      The data directory belongs to a member id that was removed, and etcd never accepts such an id
+      again. A wiped member started with state "new" and the original list gets the same id and
+      fails the same way. The process exits with code 0, so the restart policy "on-failure" does not
+      restart it.
     remedy: >-
       Add it again as a new member with an empty data directory. RKE2 and k3s do this on
       restart, but only if `server:` names another server. Without it, they create a new, empty
@@ -172,8 +172,8 @@ signatures:
     title: "an existing member has lost its data"
     cause: "member {member} is already in the cluster but started with an empty data directory"
     meaning: >-
-      State is "new" and the data directory empty, but a reachable peer already knows this
-      member: its data was lost or wiped while it stayed in the list.
+      --initial-cluster-state is "new" and the data directory is empty, but a reachable peer already
+      knows this member: its data was lost or wiped while it stayed in the list.
     remedy: >-
       Check that the data volume is mounted. If the data is lost, replace this member while the
       others have quorum.
@@ -190,8 +190,8 @@ signatures:
     rank: 18
     title: "--initial-cluster does not match the member list"
     meaning: >-
-      State is "existing", but the number of members in --initial-cluster differs from that of
-      the cluster: `member add` was forgotten, an entry is missing or left over, or two
+      --initial-cluster-state is "existing", but the number of members in --initial-cluster differs
+      from that of the cluster: `member add` was forgotten, an entry is missing or left over, or two
       additions ran at once. The message prints the cluster's own list.
     remedy: >-
       Run `etcdctl member add` first, and use the --initial-cluster value that it prints. Add
@@ -253,8 +253,8 @@ signatures:
     rank: 22
     title: "the member cannot fetch cluster information from any peer"
     meaning: >-
-      State is "existing" but none of the peers in --initial-cluster answers on its peer URL:
-      network, firewall, TLS between peers, or all of them are down.
+      --initial-cluster-state is "existing", but no peer in --initial-cluster responds on its peer
+      URL. Either all of them are down, or there is a network, firewall or peer TLS problem.
     remedy: >-
       Check that each peer URL in --initial-cluster is reachable from this host with this
       member's peer certificate.
@@ -357,8 +357,8 @@ signatures:
     rank: 19
     title: "this member is missing from its member list or is listed twice"
     meaning: >-
-      The member id computed at the start is not in the list built from the flags, or two
-      entries are the same (same URLs and token).
+      The member id computed at startup is not in the list built from the flags, or two entries are
+      the same (same URLs and token).
     remedy: >-
       Make sure that --initial-cluster lists this member exactly once, then restart it.
     references:
@@ -421,8 +421,8 @@ signatures:
     rank: 10
     title: "etcd panics while replaying a member removal"
     meaning: >-
-      A bug of etcd 3.5.0: after a member was removed, members that restart panic while they
-      replay the removal from their log. From 3.6 the case is only logged.
+      This is a bug in etcd 3.5.0: after a member was removed, members that restart panic while they
+      replay the removal from their log. etcd 3.6 and later only log this.
     remedy: >-
       Upgrade every member to 3.5.1 or later. On 3.5.0, the remaining members can crash at their
       next restart.
@@ -470,9 +470,9 @@ signatures:
     rank: 25
     title: "cluster discovery failed"
     meaning: >-
-      With zap every start error that is returned ends as "discovery failed" with the real
-      cause in the error field, and it is seldom about discovery. This signature is reported
-      only when the error does speak of discovery.
+      With zap, etcd logs every returned startup error as "discovery failed". The cause is in the
+      error field and is rarely related to discovery. This signature is reported only if the error
+      mentions discovery.
     remedy: >-
       Do not reuse a discovery token. Run `etcdctl member add`, then start the member with
       --initial-cluster-state=existing.

@@ -38,9 +38,9 @@ signatures:
     rank: 71
     title: "a membership change was refused: not all members are connected"
     meaning: >-
-      Up to 3.5.29 and 3.6.10 the serving member must have been connected to all voters for
-      five seconds, so one dead member blocks every addition, of learners too. From 3.5.30,
-      3.6.11 and 3.7.0 a quorum is enough.
+      Up to 3.5.29 and 3.6.10 the serving member must have been connected to all voters for five
+      seconds, so one failed member prevents adding any member, even a learner. From 3.5.30, 3.6.11
+      and 3.7.0 a quorum is enough.
     remedy: >-
       Start the members that are down, or remove those that are permanently lost. Wait five
       seconds and try again.
@@ -189,8 +189,8 @@ signatures:
     rank: 18
     title: "promoted members became learners again after an upgrade"
     meaning: >-
-      Promotions done under 3.5.1 to 3.5.19 were not stored where 3.6 reads them, so at the
-      start of 3.6 those members are learners again and too many.
+      Promotions done under 3.5.1 to 3.5.19 were not stored where 3.6 reads them, so those members
+      become learners again when 3.6 starts, which exceeds the learner limit.
     remedy: >-
       Roll this member back to 3.5. Update every member to the latest 3.5 release, then upgrade
       to 3.6.

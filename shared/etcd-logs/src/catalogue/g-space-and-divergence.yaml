@@ -53,8 +53,8 @@ signatures:
     title: "an alarm is active"
     cause: "the alarm {alarm} was raised for member {peer}"
     meaning: >-
-      The alarm NOSPACE or CORRUPT was raised for a member. It stays until it is disarmed,
-      also after that member is gone.
+      The alarm NOSPACE or CORRUPT was raised for a member. It stays active until it is disarmed,
+      even after that member is removed.
     remedy: >-
       Run `etcdctl alarm list`. For NOSPACE, compact and defragment before you disarm it. Disarm
       CORRUPT only when all members have the same hash.
@@ -142,8 +142,8 @@ signatures:
     rank: 61
     title: "a client requested a future revision"
     meaning: >-
-      A client remembers a revision newer than the store has: after a restore of an older
-      snapshot, or because this member lags.
+      A client requested a revision that the store has not reached, because an older snapshot was
+      restored or this member is lagging.
     remedy: >-
       Restart the API servers and controllers. Use --bump-revision and --mark-compacted when you
       restore a snapshot.

@@ -8,7 +8,7 @@ signatures:
     rank: 63
     title: "requests take too long"
     meaning: >-
-      Applying a request took more than 100 ms: a slow disk, too little CPU, or very large
+      Applying a request took more than 100 ms because of a slow disk, too little CPU, or very large
       ranges.
     remedy: >-
       Check disk latency (the wal_fsync and backend_commit metrics), CPU throttling and large
@@ -79,7 +79,8 @@ signatures:
     rank: 58
     title: "linearizable reads are timing out"
     meaning: >-
-      The leader does not confirm reads in time: no quorum, no leader, or a slow network.
+      The leader does not confirm reads in time. The cluster has no quorum or no leader, or the
+      network is slow.
     remedy: >-
       Check that the cluster has a leader and that the members can reach each other on port
       2380.
@@ -127,7 +128,7 @@ signatures:
     title: "a peer is unreachable"
     cause: "peer {peer} is unreachable"
     meaning: >-
-      The peer port (2380) of another member does not answer; the error says why (refused,
+      The peer port (2380) of another member does not respond. The error gives the reason (refused,
       timeout, x509).
     remedy: >-
       Check that etcd is running on that peer and that its peer port (2380) is reachable from
@@ -180,7 +181,7 @@ signatures:
     title: "messages to a peer were dropped"
     cause: "messages to peer {peer} were dropped because the send buffer is full"
     meaning: >-
-      The buffer towards a peer is full: the peer is too slow or the network is saturated.
+      The send buffer for a peer is full: the peer is too slow or the network is saturated.
     remedy: >-
       Check the load on that peer, and the bandwidth, MTU and packet loss between the hosts.
     echo: true
@@ -245,7 +246,7 @@ signatures:
     rank: 59
     title: "requests are timing out"
     meaning: >-
-      A proposal was not committed in time: no quorum, an election, or a slow disk.
+      A proposal was not committed in time because of a lost quorum, an election, or a slow disk.
     remedy: >-
       Check that a majority of voting members is running and reachable. If so, check disk
       latency on each member.
@@ -348,8 +349,8 @@ signatures:
     rank: 19
     title: "etcd ran out of memory"
     meaning: >-
-      The process could not get memory or was killed for using too much: a large database,
-      many watchers, or very large ranges.
+      The process could not allocate memory or was killed for using too much. The usual cause is a
+      large database, many watchers, or very large ranges.
     remedy: >-
       Raise the memory limit or add memory to the node. Compact and defragment a large database.
     references:

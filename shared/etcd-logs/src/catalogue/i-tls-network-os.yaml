@@ -69,8 +69,8 @@ signatures:
     rank: 41
     title: "a certificate is signed by an unknown CA"
     meaning: >-
-      The certificate was signed by a CA that the reader does not trust: a new node with a CA
-      of its own, or a rotation that stopped half-way.
+      The certificate was signed by a CA that the other side does not trust. A new node has its own
+      CA, or a CA rotation is incomplete.
     remedy: >-
       Sign all member certificates with the same etcd CA, and trust that CA on every member.
     repeats_seconds: 30
@@ -158,7 +158,7 @@ signatures:
     rank: 43
     title: "one side uses HTTP and the other HTTPS"
     meaning: >-
-      One side speaks TLS and the other does not.
+      One side uses TLS and the other does not.
     remedy: >-
       Use the same URL scheme in the flags, the member list and the clients.
     repeats_seconds: 30

@@ -105,7 +105,7 @@ signatures:
     rank: 82
     title: "the v2 store contains keys"
     meaning: >-
-      etcd 3.5 warns that keys of the v2 API are left; 3.6 will not start with them.
+      etcd 3.5 warns that keys of the v2 API remain. etcd 3.6 will not start with them.
     remedy: >-
       Migrate or delete the v2 keys before you upgrade to 3.6.
     persists: true
@@ -137,9 +137,9 @@ signatures:
     rank: 48
     title: "the member lists in the v2 and v3 stores differ"
     meaning: >-
-      etcd 3.5 keeps its member list in two stores, and they disagree: removed members come
-      back after an upgrade. Releases from 3.5.26 on repair it at their start and say so; the
-      panic comes only from a check made for tests.
+      etcd 3.5 keeps its member list in two stores, and they disagree: removed members come back
+      after an upgrade. etcd 3.5.26 and later repair this at startup and log the repair. The panic
+      comes only from a check intended for tests.
     remedy: >-
       Update to 3.5.26 or later, which repairs the list at startup. Then compare `etcdctl member
       list` on every member.
@@ -160,8 +160,8 @@ signatures:
     rank: 18
     title: "this etcd version does not support the storage version"
     meaning: >-
-      The database was written for another etcd version: a restored file, or an up- or
-      downgrade that stopped half-way.
+      The database was written for another etcd version. The file was restored, or an upgrade or
+      downgrade is incomplete.
     remedy: >-
       Run the etcd version that wrote the data, or run `etcdutl migrate --target-version` on a
       copy.

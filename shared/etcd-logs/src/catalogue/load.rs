@@ -31,7 +31,7 @@ pub(crate) enum Searched {
 
 /// A mistake in a data file; a test reads them all, so no user sees one.
 #[derive(Debug, Error)]
-#[error("the signature file \"{file}\" is wrong: {reason}")]
+#[error("the signature file \"{file}\" is not valid: {reason}")]
 pub struct CatalogueError {
     file: String,
     reason: String,

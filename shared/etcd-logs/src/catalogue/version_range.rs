@@ -84,7 +84,7 @@ impl FromStr for ProjectVersion {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("\"{text}\" is no release such as \"etcd 3.4.13\"");
+        let wrong = || format!("\"{text}\" is not a release such as \"etcd 3.4.13\"");
         let (project, version) = text.split_once(' ').ok_or_else(wrong)?;
         let project = match project {
             "etcd" => Project::Etcd,

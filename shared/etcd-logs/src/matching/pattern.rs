@@ -68,7 +68,7 @@ pub enum PatternError {
     #[error("\"{0}\" has an unclosed brace")]
     Unclosed(String),
     /// An unknown type of gap.
-    #[error("\"{0}\" is no kind of gap")]
+    #[error("\"{0}\" is not a valid gap type")]
     UnknownGap(String),
     /// Two gaps with nothing between them, or no literal long enough to search for.
     #[error("\"{0}\" cannot be searched for")]

@@ -58,7 +58,7 @@ impl FromStr for DockerHostArg {
             _ => (None, text),
         };
         if node.as_deref() == Some("") {
-            return Err("the node's name before `=` is empty".to_owned());
+            return Err("the node name before `=` is empty".to_owned());
         }
         let known = [
             "unix://", "npipe://", "ssh://", "tcp://", "http://", "https://",

@@ -18,8 +18,8 @@ pub struct KubeArgs {
     /// The name of the kubeconfig context to use
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// The namespace of the etcd pods, where they are not the cluster's own (hosted control
-    /// planes, operators)
+    /// The namespace of the etcd pods, to check a hosted control plane or an etcd that an
+    /// operator manages
     #[arg(short, long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
     /// Username to impersonate for the operation
@@ -37,7 +37,7 @@ pub struct KubeArgs {
     /// The name of the kubeconfig cluster to use
     #[arg(long, value_name = "NAME")]
     pub kube_cluster: Option<String>,
-    /// Accept any certificate of the API server (not of etcd)
+    /// Do not verify the API server's certificate (etcd's are still verified)
     #[arg(long)]
     pub kube_insecure_skip_tls_verify: bool,
     /// Set when this context is one of many in the same run.

@@ -164,8 +164,8 @@ fn no_node_error(arrivals: Vec<Arrival<ProcessObservation>>) -> ShownError {
     errors
         .reduce(|first, other| first.hinted(format!("also, {}", other.message())))
         .unwrap_or_else(|| {
-            ShownError::usage("no etcd node is known to log in to")
-                .hinted("name one with `--ssh USER@HOST`")
+            ShownError::usage("cannot find an etcd node to log in to")
+                .hinted("specify one with `--ssh USER@HOST`")
         })
 }
 

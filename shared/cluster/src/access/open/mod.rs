@@ -105,7 +105,7 @@ pub async fn open(settings: Settings) -> Result<Access, ShownError> {
     let passed_over = unreadable.filter(|_| via == Via::Api && by_itself);
     let notes = passed_over.map(|error| {
         format!(
-            "{}, so the Kubernetes API is asked instead of this machine's files",
+            "{}, so the Kubernetes API is used instead of this machine's files",
             error.message()
         )
     });
@@ -192,7 +192,7 @@ impl Opener {
             (Origin::ContextFile, Some(context)) => {
                 format!("the settings file of the context {}", context.name)
             }
-            _ => "the flag --endpoints".to_owned(),
+            _ => "the --endpoints flag".to_owned(),
         };
         let tls = self.tls.clone();
         let (looks, _) = mpsc::unbounded_channel();
@@ -214,7 +214,7 @@ impl Opener {
     async fn docker(mut self) -> Result<Access, ShownError> {
         if self.settings.docker_hosts.is_empty() && self.settings.docker_context.is_none() {
             return Err(ShownError::usage("`--via docker` needs an engine")
-                .hinted("name it with `--docker-host URL` or `--docker-context NAME`"));
+                .hinted("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
         let patterns = self.settings.names_nodes_engines();
         let KnownNodes {
@@ -230,7 +230,7 @@ impl Opener {
         let (seeds, tls) = docker::first(&mut first_looks).await;
         if seeds.is_empty() && cached.is_none() {
             // Nothing came: say why, engine by engine.
-            let mut error = ShownError::unknown("no Docker engine showed an etcd container");
+            let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
             if patterns && nodes.is_empty() {
                 error = error.caused_by("Kubernetes lists no etcd node");
             }
@@ -252,7 +252,8 @@ impl Opener {
                 (None, None) => "-H URL".to_owned(),
             };
             return Err(error.hinted(format!(
-                "check the engine with `docker {engine} ps -a`, or reach etcd by `--endpoints`"
+                "check the engine with `docker {engine} ps -a`, or connect to etcd with \
+                 `--endpoints`"
             )));
         }
         let tls = overridden(tls.unwrap_or_default(), &self.tls);
@@ -263,7 +264,7 @@ impl Opener {
             .map(ToString::to_string)
             .collect();
         let source = match (&self.settings.docker_context, hosts.is_empty()) {
-            (Some(context), _) => format!("the docker context {context}"),
+            (Some(context), _) => format!("the Docker context {context}"),
             (None, _) => format!("the Docker engines {}", hosts.join(", ")),
         };
         self.finish(
@@ -292,7 +293,7 @@ impl Opener {
         };
         let way = ApiWay::straight(tls, &self.settings);
         self.notes.extend(way.notes);
-        let source = "the topology that an earlier run saw".to_owned();
+        let source = "the member list cached by an earlier run".to_owned();
         let seeds = topology.endpoints();
         self.finish(way.via, source, seeds, way.tls, None, late, Some(topology))
     }
@@ -306,11 +307,11 @@ impl Opener {
         if seeds.is_empty() {
             let why = found.observation.notes.join("; ");
             return Err(ShownError::unknown(format!(
-                "the Kubernetes API at {} shows no etcd",
+                "no etcd was found through the Kubernetes API at {}",
                 found.observation.server
             ))
             .caused_by(why)
-            .hinted("name the members with `--endpoints` if you can reach them"));
+            .hinted("specify the members with `--endpoints` if you can reach them"));
         }
         let processes = api::pods::spawn(&target, &found.etcd.pods, self.settings.command_timeout);
         let way = api::open(&self.settings, &target, &found, tls).await?;
@@ -393,7 +394,7 @@ impl Opener {
             ),
         };
         self.notes.push(format!(
-            "{why}; the members are those that an earlier run saw at {}",
+            "{why}; using the members that an earlier run cached at {}",
             human_time(topology.saved_at)
         ));
         Ok(Nodes::Earlier(topology, Some(late)))
@@ -518,7 +519,7 @@ fn without_nodes(error: KubeError) -> ShownError {
     let why = if matches!(error, KubeError::NoEtcd { .. }) {
         "either this API server's etcd member is down or the cluster has lost quorum. "
     } else if is_down {
-        "an API server goes down with its etcd member. "
+        "an API server fails when its etcd member does. "
     } else {
         ""
     };

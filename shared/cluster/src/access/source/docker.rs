@@ -239,7 +239,7 @@ pub fn spawn(
                 Ok((found, others)) if found.is_empty() => {
                     let mut why = format!("{place} has no etcd container");
                     if !others.is_empty() {
-                        why += &format!(" but {}, of another etcd cluster", others.join(", "));
+                        why += &format!(" except for another etcd cluster ({})", others.join(", "));
                     }
                     let error = ShownError::unknown(why);
                     let _ = processes.send(Arrival::Missing { place, error });

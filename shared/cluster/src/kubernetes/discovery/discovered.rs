@@ -9,7 +9,7 @@ use crate::etcd::Endpoint;
 /// etcd as one source found it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Discovered {
-    /// What it is, for a sentence: "static pods made by kubeadm".
+    /// What it is, for a sentence: "kubeadm static pods".
     pub what: String,
     pub distribution: Option<Distribution>,
     /// How it runs.

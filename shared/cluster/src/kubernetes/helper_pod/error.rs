@@ -81,7 +81,7 @@ pub enum HelperPodError {
         seconds: u64,
     },
     /// The API server cannot reach the kubelet.
-    #[error("the kubelet of node {node} cannot be reached: {message}")]
+    #[error("the kubelet of node {node} is unreachable: {message}")]
     KubeletAway {
         /// Node.
         node: String,

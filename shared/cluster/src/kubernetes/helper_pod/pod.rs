@@ -191,7 +191,7 @@ impl HelperPod {
                     None => HelperPodError::NotStarted {
                         node: self.node.clone(),
                         seconds: START.as_secs(),
-                        last: "it has said nothing".to_owned(),
+                        last: "the pod produced no output".to_owned(),
                     },
                 });
             }
@@ -290,7 +290,7 @@ impl HelperPod {
 
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
-        let mut last = "it was made".to_owned();
+        let mut last = "the pod was created".to_owned();
         let mut ask_why = MOUNTED;
         while began.elapsed() < START {
             match self.look().await {
@@ -319,7 +319,7 @@ impl HelperPod {
                 Ok(None) => {
                     return Err(HelperPodError::Ended {
                         node: self.node.clone(),
-                        why: "somebody has removed it".to_owned(),
+                        why: "it was deleted by another client".to_owned(),
                     });
                 }
                 Err(error) => last = error.to_string(),
@@ -392,7 +392,7 @@ fn lines_of(output: &ExecOutput, node: &str) -> Result<Vec<Outcome>, HelperPodEr
     }
     if lines.is_empty() {
         return Err(unreadable(format!(
-            "the helper program could not run: {} {}",
+            "the helper binary could not run: {} {}",
             output.message,
             output.stderr.trim()
         )));

@@ -24,8 +24,8 @@ const NOTHING: Rule = Rule {
     title: "all endpoints are unreachable",
     severity: Severity::Critical,
     rank: rank::OWN,
-    condition: "every endpoint asked times out or has no route, and no process is seen",
-    authority: "the dial timeout in use",
+    condition: "every endpoint times out or has no route, and no etcd process is visible",
+    authority: "--dial-timeout",
     meaning: "A VPN, a firewall or a wrong address is more likely than all members being down.",
     remedy: "Check that this machine can reach port 2379 on the members, or use `--ssh`.",
     reference: "docs/guides/access.md",
@@ -35,7 +35,7 @@ const REFUSED: Rule = Rule {
     title: "every endpoint refuses the connection",
     severity: Severity::Critical,
     rank: rank::OWN,
-    condition: "every endpoint asked refuses the connection, and no process is seen",
+    condition: "every endpoint refuses the connection, and no etcd process is visible",
     authority: "TCP",
     meaning: "etcd is down on every host, a firewall rejects the connections, or the ports are \
               wrong.",
@@ -80,7 +80,7 @@ const NOT_ETCD: Rule = Rule {
     title: "the endpoint does not serve etcd's v3 API",
     severity: Severity::Critical,
     rank: rank::OWN,
-    condition: "the answer is not etcd's gRPC API",
+    condition: "the response is not from etcd's gRPC API",
     authority: "etcd API",
     meaning: "Another server listens on that port, or an etcd without the v3 API.",
     remedy: "Check the endpoint; etcd's client port is 2379 by default.",
@@ -91,7 +91,7 @@ const AUTH: Rule = Rule {
     title: "etcd requires a user and password",
     severity: Severity::Critical,
     rank: rank::OWN,
-    condition: "a call fails authentication",
+    condition: "a request fails authentication",
     authority: "etcd authentication",
     meaning: "Authentication is enabled, and the user is missing or lacks permission.",
     remedy: "Pass a user with the root role in `--user NAME`. The password is read from \
@@ -125,7 +125,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.push(
             FROM_CACHE
                 .finding(Subject::Access, "no member reported the member list")
-                .shown_by("cache", format!("topology of {when}")),
+                .shown_by("cache", format!("member list saved at {when}")),
         );
     }
     if view.members.is_empty() || view.members.iter().any(|m| m.seen.answered()) {
@@ -150,7 +150,7 @@ fn shared_failure(
     let mut finding = rule.finding(
         Subject::Access,
         format!(
-            "{} of {} endpoints fail this way and none answers",
+            "{} of {} endpoints fail with this error, and none responds",
             failing.len(),
             view.members.len()
         ),

@@ -35,8 +35,8 @@ const EXPIRING: Rule = Rule {
     title: "a certificate expires soon",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "less than 30 days left: warning; less than 7 days: degraded",
-    authority: "kubeadm and RKE issue for a year; OpenShift SignerCAExpiration",
+    condition: "a certificate expires within 30 days (warning) or 7 days (degraded)",
+    authority: "kubeadm and RKE certificates are valid for a year; OpenShift SignerCAExpiration",
     meaning: "After it expires, new connections to this member fail.",
     remedy: "Renew it with your distribution's tool:\n\
              - On kubeadm, use `kubeadm certs renew`.\n\
@@ -49,7 +49,7 @@ const NOT_YET: Rule = Rule {
     title: "the member's certificate is not valid yet",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 20,
-    condition: "a certificate's start of validity lies in the future",
+    condition: "a certificate's validity period starts in the future",
     authority: "X.509",
     meaning: "The clock of the issuer or of this machine is wrong.",
     remedy: "Check the clocks here and on the node.",
@@ -61,8 +61,8 @@ pub(super) const FOREIGN: Rule = Rule {
     title: "the member's certificate is from another CA",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 19,
-    condition: "it does not verify against the CA in use, and its issuer differs from that of the \
-                majority or others do verify",
+    condition: "the certificate does not verify against the CA in use, and either its issuer \
+                differs from the majority's or other members' certificates do verify",
     authority: "etcd security guide",
     meaning: "The other members and the API server reject its connections. The node generated its \
               own CA, or a CA rotation is incomplete.",
@@ -75,7 +75,8 @@ const ADDRESS: Rule = Rule {
     title: "the certificate does not name the member's address",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "the host of its client or peer URL is not among the certificate's names",
+    condition: "the host of the member's client or peer URL is not a subject alternative name of \
+                its certificate",
     authority: "etcd#11770, etcd#13485",
     meaning: "Clients that connect to this address reject the certificate.",
     remedy: "Reissue the certificate with this address as a subject alternative name.",
@@ -92,7 +93,7 @@ const USAGE: Rule = Rule {
     title: "the certificate lacks a usage that etcd needs",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "the extended key usage has no serverAuth; on the peer port also no clientAuth",
+    condition: "the extended key usage lacks serverAuth or, on the peer port, clientAuth",
     authority: "etcd security guide",
     meaning: "Members use the peer certificate both as a server and as a client.",
     remedy: "Reissue the certificate with serverAuth and clientAuth.",
@@ -296,7 +297,7 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
         let mut finding = FOREIGN
             .finding(
                 port.subject(),
-                "its certificate was signed by another CA than the other members'",
+                "its certificate and those of the other members are signed by different CAs",
             )
             .shown_by(port.source(), format!("issued by {}", leaf.issuer));
         if let Some(usual) = usual.filter(|_| other_issuer) {

@@ -20,8 +20,8 @@ pub(super) const DIFFERS: Rule = Rule {
     title: "a member's clock is out of sync",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "more than 1 s from the other members' (1 s more is allowed for the Date header, \
-                which counts whole seconds)",
+    condition: "the clock differs from the other members' by more than 1 s, plus 1 s for the \
+                resolution of the Date header",
     authority: "etcd (peer prober)",
     meaning: "Leases, certificates and log timestamps depend on the clock.",
     remedy: "Check the time synchronisation (chrony, systemd-timesyncd) on that node.",
@@ -55,7 +55,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 )
                 .shown_by(
                     format!("Date header of {}", member.label()),
-                    format!("{off:+.1} s against the other members, {offset:+.1} s against here"),
+                    format!("{off:+.1} s relative to the other members, {offset:+.1} s relative \
+                             to this machine"),
                 ),
         );
     }

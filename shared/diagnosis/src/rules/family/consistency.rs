@@ -32,7 +32,8 @@ pub(crate) const HASH: Rule = Rule {
     title: "the members hold different data",
     severity: Severity::Critical,
     rank: rank::ROOT - 2,
-    condition: "HashKV at one revision differs between members of equal compact revision",
+    condition: "members with the same compact revision return different HashKV values for the \
+                same revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "Clients read different data depending on the member. etcd does not repair this.",
     remedy: "Save a snapshot of each member. Stop the members in the minority, then replace them. \
@@ -44,8 +45,8 @@ const NOT_COMPARED: Rule = Rule {
     title: "the data of some members was not compared",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "a voter that answers gives no HashKV at the common revision, or has another compact \
-                revision than the others",
+    condition: "a responding voting member returns no HashKV for the common revision, or has a \
+                different compact revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "HashKV reads the whole database and can time out. Hashes are comparable only at the \
               same compact revision.",
@@ -58,7 +59,7 @@ pub(crate) const NO_LEADER: Rule = Rule {
     title: "the member has no leader",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 1,
-    condition: "leader id 0 in its status",
+    condition: "the member's status reports leader id 0",
     authority: "etcd status",
     meaning: "The member is isolated, or the cluster has no quorum.",
     remedy: "Check its peer port (2380) to and from the other members.",
@@ -69,7 +70,7 @@ pub(crate) const LEADERS: Rule = Rule {
     title: "members report different leaders",
     severity: Severity::Degraded,
     rank: rank::OWN,
-    condition: "two members name two leaders",
+    condition: "two members report different leader ids",
     authority: "etcd-diagnosis",
     meaning: "An election just took place, or isolated members still follow the old leader.",
     remedy: "Run the check again. If this persists, check the peer ports (2380).",
@@ -91,7 +92,7 @@ const RAFT_LAG: Rule = Rule {
     title: "a member is far behind the leader",
     severity: Severity::Warning,
     rank: rank::SYMPTOM + 1,
-    condition: "more than 5000 raft entries behind the leader",
+    condition: "the member is more than 5000 raft entries behind the leader",
     authority: "etcd (catch-up entries kept for followers)",
     meaning: "Its disk or network is slow, or it is catching up after a restart.",
     remedy: "Run the check again. If the lag grows, check its disk and network.",
@@ -102,9 +103,9 @@ pub(crate) const APPLIED_LAG: Rule = Rule {
     title: "a member applies changes too slowly",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 1,
-    condition: "more than 5000 committed entries not applied yet",
+    condition: "more than 5000 committed entries have not been applied",
     authority: "etcd (maxGapBetweenApplyAndCommitIndex)",
-    meaning: "Beyond this distance etcd refuses requests with \"too many requests\".",
+    meaning: "Above this limit, etcd rejects requests with \"too many requests\".",
     remedy: "Reduce the load, and check its disk and CPU.",
     reference: "https://etcd.io/docs/latest/faq/",
 };

@@ -17,9 +17,9 @@ pub(crate) const SLOW: Rule = Rule {
     title: "the disk is too slow for etcd",
     severity: Severity::Warning,
     rank: rank::OWN + 5,
-    condition: "p99 of the WAL fsync between two samples: over 10 ms info, over 100 ms warning, \
-                over 1 s degraded; over the process's lifetime: over 10 ms info, over 0.5 s \
-                warning; or log lines of slow fsyncs",
+    condition: "WAL fsync p99 exceeds 10 ms (info), 100 ms (warning) or 1 s (degraded) between \
+                two samples, or 10 ms (info) or 0.5 s (warning) since etcd started, or the log \
+                reports slow fsyncs",
     authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (0.5 s, 1 s)",
     meaning: "Every write waits for fsync. A slow disk delays requests and causes elections.",
     remedy: "Give etcd a dedicated SSD. The 99th percentile of `fio --rw=write --ioengine=sync \
@@ -31,8 +31,8 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
     title: "writing the database to disk is slow",
     severity: Severity::Warning,
     rank: rank::OWN + 4,
-    condition: "p99 of the backend commit between two samples: over 25 ms info, over 250 ms \
-                warning; over the process's lifetime: over 25 ms info",
+    condition: "backend commit p99 exceeds 25 ms (info) or 250 ms (warning) between two samples, \
+                or 25 ms (info) since etcd started",
     authority: "etcd FAQ (25 ms), etcd mixin (0.25 s)",
     meaning: "etcd writes its database in batches; when that is slow, requests queue up.",
     remedy: "Give etcd a dedicated SSD, and check what else writes to the disk.",

@@ -15,7 +15,7 @@ pub(crate) const HEALTH: Rule = Rule {
     title: "/health reports unhealthy",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 1,
-    condition: "/health answers that the member is not healthy",
+    condition: "/health reports that the member is unhealthy",
     authority: "etcd (etcdhttp/health.go)",
     meaning: "etcd reports an alarm, a missing leader or a failed read.",
     remedy: "Fix the cause that it reports.",
@@ -26,7 +26,7 @@ pub(crate) const READYZ: Rule = Rule {
     title: "/readyz reports not ready",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 1,
-    condition: "/readyz answers with a failing check (from 3.4.29 and 3.5.11)",
+    condition: "/readyz reports a failed check (3.4.29, 3.5.11 and later)",
     authority: "etcd (etcdhttp/health.go)",
     meaning: "One of etcd's own checks fails: data_corruption, serializable_read, \
               linearizable_read or non_learner.",

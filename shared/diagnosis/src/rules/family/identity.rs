@@ -23,7 +23,8 @@ const FOREIGN: Rule = Rule {
     title: "another cluster answers at the member's address",
     severity: Severity::Degraded,
     rank: rank::ROOT,
-    condition: "a linearizable read succeeds under a cluster id that is not the list's",
+    condition: "a linearizable read succeeds, but its cluster id differs from that of the member \
+                list",
     authority: "etcd response header",
     meaning: "The process formed its own cluster, usually by starting with an empty data \
               directory and --initial-cluster-state=new. `etcdctl endpoint health` reports it as \
@@ -37,7 +38,7 @@ pub(super) const MISMATCH: Rule = Rule {
     title: "the member has a different cluster id",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 22,
-    condition: "it answers under a cluster id that is not the list's and has no quorum there",
+    condition: "the member responds with a different cluster id, and that cluster has no quorum",
     authority: "etcd response header",
     meaning: "It started with an empty data directory and --initial-cluster-state=new, or with \
               another cluster's data. The other members ignore it.",
@@ -49,7 +50,7 @@ const WRONG_MEMBER: Rule = Rule {
     title: "another member answers at the member's address",
     severity: Severity::Degraded,
     rank: rank::ROOT - 1,
-    condition: "the response header's member id is not that of the list's entry",
+    condition: "the member id in the response header differs from the one in the member list",
     authority: "etcd response header",
     meaning: "An address moved, two members share a client URL, or a load balancer is in between.",
     remedy: "Compare the listed client URLs with the node addresses. Correct \
@@ -75,8 +76,8 @@ const TWO_CLUSTERS: Rule = Rule {
     title: "the endpoints belong to more than one cluster",
     severity: Severity::Critical,
     rank: rank::ROOT - 3,
-    condition: "something answers under another cluster id and stands in no entry of the list, or under \
-                the same id, with a quorum and a list of its own that has none of these members",
+    condition: "an endpoint that is not in the member list has a different cluster id, or has the \
+                same id with its own quorum and entirely different members",
     authority: "etcd response header",
     meaning: "The verdict describes only one of the clusters. The other may hold your data.",
     remedy: "Check each cluster with `--endpoints` and compare revisions before you change \
@@ -240,7 +241,7 @@ fn other_cluster(
         .filter(|_| works_alone);
     let mut cause = match size {
         Some(1) => "it formed a cluster of one member".to_owned(),
-        Some(n) => format!("a cluster of {n} members, not this one, answers there"),
+        Some(n) => format!("a different cluster of {n} members responds at its address"),
         None => "it was started as a member of another cluster".to_owned(),
     };
     if let Some(why) = explain_cluster_id(member, expected, header.cluster_id) {
@@ -250,7 +251,7 @@ fn other_cluster(
     let mut finding = rule.finding(member.subject(), cause).shown_by(
         format!("response header of {}", member.endpoint()),
         format!(
-            "cluster id {}, the member list's is {expected}",
+            "cluster id {}, but the member list has {expected}",
             header.cluster_id
         ),
     );
@@ -318,7 +319,7 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
         .shown_by(
             format!("response header of {}", member.endpoint()),
             format!(
-                "member id {}, the member list says {}",
+                "member id {}, but the member list has {}",
                 header.member_id, listed.id
             ),
         )

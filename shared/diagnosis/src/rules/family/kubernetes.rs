@@ -32,7 +32,7 @@ const NOT_READY: Rule = Rule {
     title: "a control-plane node is NotReady",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "condition Ready of an etcd or control-plane node is not True",
+    condition: "the Ready condition of an etcd or control-plane node is not True",
     authority: "Kubernetes",
     meaning: "Its kubelet reports a problem or has stopped reporting.",
     remedy: "Check the node and its kubelet.",
@@ -54,7 +54,7 @@ pub(crate) const API_DOWN: Rule = Rule {
     title: "the Kubernetes API does not answer",
     severity: Severity::Degraded,
     rank: rank::OWN,
-    condition: "the API server was asked and did not answer",
+    condition: "the API server did not respond to a request",
     authority: "kubectl-etcd",
     meaning: "The API server is down, or it cannot reach etcd.",
     remedy: "Repair etcd first. If etcd is healthy, check kube-apiserver on the nodes.",
@@ -70,7 +70,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             API_DOWN
                 .finding(
                     Subject::Cluster,
-                    "the API server was asked and did not answer",
+                    "the API server did not respond to a request",
                 )
                 .shown_by(format!("API server {}", kubernetes.server), reason),
         );
@@ -138,7 +138,7 @@ fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     if node.pressures.is_empty() {
         return None;
     }
-    let mut finding = PRESSURE.finding(subject(node), "its kubelet runs out of a resource");
+    let mut finding = PRESSURE.finding(subject(node), "its kubelet reports that a resource is low");
     for condition in &node.pressures {
         finding = finding.shown_by(
             format!("node {}", node.name),

@@ -21,7 +21,7 @@ const PRESENT: Rule = Rule {
     title: "a member is still a learner",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "an entry of the list is a learner, in sync or started less than 5 minutes ago",
+    condition: "a learner is in sync, or started less than 5 minutes ago",
     authority: "etcd (learner design)",
     meaning: "A learner receives the data but does not vote until it is promoted.",
     remedy: "Promote it once it is in sync, or wait for whatever added it to do so.",
@@ -32,8 +32,9 @@ pub(crate) const STALLED: Rule = Rule {
     title: "a learner is not catching up",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 1,
-    condition: "a started learner does not answer, has no contact with the leader, or is below 90 % while nothing gets through to it; or has less than 90 % of the leader's index \
-                5 minutes after its start, or is in sync and not promoted for 5 minutes",
+    condition: "a started learner does not respond, has no contact with the leader, or is below \
+                90 % of the leader's index and receives nothing; or after 5 minutes it is still \
+                below 90 % or has not been promoted",
     authority: "etcd (90 %), k3s (5 minutes)",
     meaning: "No other learner can be added until this one is promoted or removed.",
     remedy: "Check its log and its connection to the leader. Promote it once it is in sync, or \

@@ -17,9 +17,9 @@ pub(crate) const FORCE_NEW: Rule = Rule {
     title: "force-new-cluster is still set",
     severity: Severity::Critical,
     rank: rank::OWN,
-    condition: "the flag or environment of a member's process has force-new-cluster in a cluster \
-                of more than one; degraded where that member is not healthy anyway",
-    authority: "seen live on 3.4.23",
+    condition: "force-new-cluster is set in a member's flags or environment, and the cluster has \
+                several members; the severity is degraded if that member is already unhealthy",
+    authority: "observed on 3.4.23",
     meaning: "At its next restart this member removes all others from the cluster, and they exit.",
     remedy: "Do not restart this member until you have removed the flag from its container, unit \
              or manifest.",
@@ -30,8 +30,8 @@ const DISCOVERY: Rule = Rule {
     title: "a discovery flag is still set",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "the flag or environment of a listed member's process has discovery, \
-                discovery-srv or discovery-token",
+    condition: "discovery, discovery-srv or discovery-token is set in a member's flags or \
+                environment",
     authority: "etcd clustering guide",
     meaning: "With an empty data directory, the member would use discovery instead of joining.",
     remedy: "Remove the flag the next time you change the member's configuration.",
@@ -110,7 +110,7 @@ fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> 
             member.subject(),
             "it restarted with the flag, which removed all other members",
         )
-        .titled("force-new-cluster has made a cluster of one member")
+        .titled("force-new-cluster reduced the cluster to one member")
         .remedied(
             "Keep every data directory. Remove the flag from this member and restart it. Then \
              replace the other members one at a time.",

@@ -36,8 +36,8 @@ const PEER_SLOW: Rule = Rule {
     title: "the network between two members is slow",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "p99 of the round trip to a peer over 150 ms between two samples; over the \
-                process's lifetime info",
+    condition: "the p99 round trip to a peer exceeds 150 ms between two samples, or since etcd \
+                started (info)",
     authority: "etcd mixin (150 ms)",
     meaning: "Every write waits for the round trip to a majority. The election timeout should be \
               ten times the round trip.",
@@ -50,8 +50,8 @@ pub(crate) const LEADER_CHANGES: Rule = Rule {
     title: "the leader changes often",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "4 leader changes or more seen within 15 minutes; as an average over the \
-                process's lifetime info",
+    condition: "the leader changed at least 4 times in 15 minutes, or that often on average since \
+                etcd started (info)",
     authority: "etcd mixin (4 in 15 min)",
     meaning: "A slow disk, a slow network or a lack of CPU causes elections, which delay \
               requests.",
@@ -63,7 +63,7 @@ pub(crate) const FAILED: Rule = Rule {
     title: "raft proposals are failing",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "more than 5 failed proposals in 15 minutes between two samples",
+    condition: "proposals failed at a rate of more than 5 in 15 minutes between two samples",
     authority: "etcd mixin",
     meaning: "Writes failed during an election or a loss of quorum.",
     remedy: "Check for leader changes and unreachable members.",
@@ -74,7 +74,8 @@ pub(crate) const PENDING: Rule = Rule {
     title: "raft proposals are queuing up",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "more than 5 pending proposals, and more than at the sample before",
+    condition: "more than 5 proposals are pending, and the number has grown since the previous \
+                sample",
     authority: "etcd metrics guide",
     meaning: "Writes arrive faster than they are committed.",
     remedy: "Check the members' disks and the write load.",
@@ -93,13 +94,14 @@ pub(crate) const HEARTBEATS: Rule = Rule {
 };
 pub(crate) const SLOW_APPLIES: Rule = Rule {
     id: "slow-applies",
-    title: "requests take long to apply",
+    title: "requests are slow to apply",
     severity: Severity::Info,
     rank: rank::OWN,
     condition: "etcd_server_slow_apply_total or etcd_server_slow_read_indexes_total grew between \
                 two samples",
     authority: "etcd FAQ (100 ms)",
-    meaning: "Applying a request took over 100 ms: large ranges, a slow disk or little CPU.",
+    meaning: "Applying a request took over 100 ms because of large ranges, a slow disk or a lack \
+              of CPU.",
     remedy: "Check the disk and CPU, and look for clients that make large list requests.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -108,7 +110,7 @@ pub(super) const FILES: Rule = Rule {
     title: "etcd is running out of file descriptors",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "80 % of the limit in use",
+    condition: "at least 80 % of the file descriptor limit is in use",
     authority: "etcd (etcdserver/metrics.go)",
     meaning: "At the limit, etcd cannot accept connections or open its files.",
     remedy: "Raise the limit (LimitNOFILE, ulimit), and look for leaked connections.",

@@ -35,7 +35,7 @@ pub(crate) const UNSTARTED: Rule = Rule {
     title: "a member was added and never started",
     severity: Severity::Degraded,
     rank: rank::CAUSE,
-    condition: "an entry of the list has no name",
+    condition: "an entry in the member list has no name",
     authority: "etcd (membership IsStarted)",
     meaning: "An unstarted voting member counts towards the quorum and lowers fault tolerance.",
     remedy: "Start it with --initial-cluster-state=existing and the full list, or remove it.",
@@ -46,7 +46,7 @@ const DUPLICATE_NAME: Rule = Rule {
     title: "two members have the same name",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "any name occurs twice in the list",
+    condition: "a name occurs twice in the member list",
     authority: "etcd#13757",
     meaning: "A new member would fail to start with \"member count is unequal\".",
     remedy: "If one is permanently gone, remove it by id. Otherwise restart one with another \
@@ -58,8 +58,8 @@ const DUPLICATE_URL: Rule = Rule {
     title: "two members have the same URL",
     severity: Severity::Degraded,
     rank: rank::OWN,
-    condition: "any peer or client URL occurs at two members, but for a client URL that each has \
-                beside one of its own",
+    condition: "two members share a peer or client URL; a shared client URL is allowed if each \
+                member also has its own",
     authority: "etcd#5244",
     meaning: "One of the entries is wrong, and it still counts towards the quorum.",
     remedy: "Use `-o wide` to see which id answers there. Correct the other member's URL, or \
@@ -71,7 +71,7 @@ const LISTS_DIFFER: Rule = Rule {
     title: "members report different member lists",
     severity: Severity::Degraded,
     rank: rank::OWN,
-    condition: "any difference of ids, URLs or roles between the members' own lists",
+    condition: "the member lists differ in ids, URLs or roles",
     authority: "etcd-diagnosis; etcd#20967",
     meaning: "A member is far behind, or its stores are inconsistent (a defect before 3.5.26).",
     remedy: "Run the check again. If this persists, upgrade to 3.5.26 or later before you add or \
@@ -83,7 +83,7 @@ pub(crate) const EVEN: Rule = Rule {
     title: "the number of voting members is even",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "2, 4, 6, … voters",
+    condition: "the cluster has 2, 4, 6, … voting members",
     authority: "etcd FAQ",
     meaning: "The extra member can fail but adds no fault tolerance.",
     remedy: "Use an odd number of voting members.",
@@ -94,7 +94,7 @@ const MANY: Rule = Rule {
     title: "there are more than 7 voting members",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "more than 7 voters",
+    condition: "the cluster has more than 7 voting members",
     authority: "etcd FAQ",
     meaning: "Every write waits for a majority; beyond 7 members writes slow down for little gain.",
     remedy: "Reduce the cluster to 5 or 7 voting members.",
@@ -116,7 +116,8 @@ const NO_NODE: Rule = Rule {
     title: "a member runs on no known node",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "no control-plane or etcd node has an address of its URLs, while another member's has",
+    condition: "the member's URLs match no control-plane or etcd node, although another member's \
+                URLs do",
     authority: "cluster-api, Talos, k3s",
     meaning: "The node was deleted, or its addresses differ between Kubernetes and etcd.",
     remedy: "If the node is permanently gone, remove the member. Otherwise correct its URLs.",
@@ -127,8 +128,8 @@ pub(crate) const NO_MEMBER: Rule = Rule {
     title: "an etcd node has no member",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "a node with the role etcd (a control-plane node, where etcd runs in static pods and no node \
-                has that role) has no address in any member's URLs, while others have",
+    condition: "a node with the etcd role matches no member's URLs, although other nodes do; with \
+                static pods, control-plane nodes count if no node has that role",
     authority: "cluster-api, Talos, k3s",
     meaning: "The node's member was removed or never joined.",
     remedy: "If a replacement is unfinished, run `kubectl etcd-replace resume`. Otherwise join \

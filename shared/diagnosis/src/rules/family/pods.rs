@@ -44,7 +44,8 @@ const CANNOT_START: Rule = Rule {
     title: "the kubelet cannot start the etcd pod",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 12,
-    condition: "an event FailedMount or FailedCreatePodSandBox within 15 minutes, and the member does not answer",
+    condition: "the member does not respond, and its pod had a FailedMount or \
+                FailedCreatePodSandBox event in the last 15 minutes",
     authority: "Kubernetes (kubelet)",
     meaning: "A host path is missing, or the container runtime is not working.",
     remedy: "Fix the cause in the event. The kubelet retries automatically.",
@@ -55,7 +56,7 @@ const PROBES: Rule = Rule {
     title: "the kubelet's probes of etcd fail",
     severity: Severity::Warning,
     rank: rank::SYMPTOM + 5,
-    condition: "3 failed probes or more, the last within 15 minutes",
+    condition: "at least 3 probes failed, the latest in the last 15 minutes",
     authority: "kubeadm's manifest (8 failures of the liveness probe restart etcd)",
     meaning: "After repeated failures the kubelet restarts etcd, which slows it further.",
     remedy: "Find out why the member's health endpoint fails.",
@@ -66,7 +67,7 @@ const TERMINATION: Rule = Rule {
     title: "the etcd container exited with a message",
     severity: Severity::Degraded,
     rank: rank::STATE + 11,
-    condition: "the container does not run and its last end has a message",
+    condition: "the container is not running and has a termination message",
     authority: "Kubernetes (terminationMessagePath)",
     meaning: "The runtime or etcd reported why it exited, such as a missing mount.",
     remedy: "Fix the cause in the message.",
@@ -77,7 +78,7 @@ const NO_POD: Rule = Rule {
     title: "the node has no etcd pod",
     severity: Severity::Degraded,
     rank: rank::STATE + 9,
-    condition: "etcd runs in static pods, the member's node is there, and no mirror pod on it",
+    condition: "etcd runs in static pods, and the member's node exists but has no mirror pod",
     authority: "Kubernetes (kubelet)",
     meaning: "The manifest is missing or invalid, or the kubelet is not running.",
     remedy: "Check the static pod directory and the kubelet on that node.",
@@ -147,7 +148,7 @@ fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Findin
     let image = process.image.as_deref().unwrap_or("its image");
     let finding = IMAGE.finding(
         member.subject(),
-        format!("the node has no image {image} and cannot fetch it"),
+        format!("the image {image} is not on the node and cannot be pulled"),
     );
     let said = process.error.as_deref().unwrap_or_default();
     Some(finding.shown_by(
@@ -281,7 +282,7 @@ fn no_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
             )
             .shown_by(
                 format!("node {}", node.name),
-                "no mirror pod of etcd, while other nodes have theirs",
+                "this node has no etcd mirror pod, but other nodes do",
             )
             .with_command(view.commands().kubectl(&format!(
                 "get pods --all-namespaces -o wide --field-selector spec.nodeName={}",

@@ -24,7 +24,7 @@ const PAUSED: Rule = Rule {
     title: "the etcd process is paused",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 15,
-    condition: "the runtime says paused",
+    condition: "the runtime reports that the process is paused",
     authority: "container runtime",
     meaning: "A paused process accepts connections but does not respond. Its data is intact.",
     remedy: "Unpause it; it catches up by itself.",
@@ -35,7 +35,7 @@ const RESTARTING: Rule = Rule {
     title: "etcd is in a crash loop",
     severity: Severity::Degraded,
     rank: rank::STATE + 10,
-    condition: "the runtime says restarting (crash loop)",
+    condition: "the runtime reports that the process is restarting",
     authority: "container runtime",
     meaning: "The process exits soon after every start. Its log shows why.",
     remedy: "Read the end of its log.",
@@ -46,7 +46,7 @@ const EXITED: Rule = Rule {
     title: "etcd is not running",
     severity: Severity::Degraded,
     rank: rank::STATE + 8,
-    condition: "the runtime says exited",
+    condition: "the runtime reports that the process has exited",
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
     remedy: "Check its log to see why it stopped, then start it.",
@@ -57,7 +57,7 @@ const CREATED: Rule = Rule {
     title: "the etcd container was created but never started",
     severity: Severity::Degraded,
     rank: rank::STATE + 9,
-    condition: "the runtime says created",
+    condition: "the runtime reports that the container is created but not started",
     authority: "container runtime",
     meaning: "Nobody started it, or a mount, a port or the command is wrong.",
     remedy: "Read the runtime's error and start it.",
@@ -68,7 +68,8 @@ pub(super) const OOM: Rule = Rule {
     title: "etcd was killed for running out of memory",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 10,
-    condition: "the runtime says OOM-killed and the process does not run, or restarted within the last hour",
+    condition: "the runtime reports an OOM kill, and the process is not running or restarted in \
+                the last hour",
     authority: "kernel",
     meaning: "A large database, many watchers or large range requests exhausted its memory.",
     remedy: "Raise the memory limit or free up memory, then check the database size.",
@@ -80,7 +81,7 @@ pub(super) const LOCKED: Rule = Rule {
     title: "the database is locked by another process",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 10,
-    condition: "the log says that the database file is locked or takes more than 10 s to open",
+    condition: "the log reports that the database file is locked or takes more than 10 s to open",
     authority: "etcd (server/storage/backend.go)",
     meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
               very slow. The data is intact.",
@@ -92,7 +93,7 @@ const RESTARTED: Rule = Rule {
     title: "etcd restarted repeatedly",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "5 restarts or more and up for less than an hour",
+    condition: "the process restarted at least 5 times and has been running for less than an hour",
     authority: "cozystack etcd-operator (5 restarts)",
     meaning: "It is running now, but it was restarted several times recently.",
     remedy: "Read its log from before the last start.",
@@ -103,7 +104,7 @@ const UNLISTED: Rule = Rule {
     title: "a running etcd process is not in the member list",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "a running etcd process belongs to no entry of the list",
+    condition: "a running etcd process matches no entry in the member list",
     authority: "kubectl-etcd",
     meaning: "It belongs to a removed member or to another cluster.",
     remedy: "Identify the process, and stop it if it is a leftover. Keep its data.",
@@ -115,8 +116,8 @@ const UNCLEAR: Rule = Rule {
     title: "an etcd process cannot be matched to a member",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "a process has the name of a member without one, and its URLs and its log do not say \
-                that it is that member's: several members or processes have that name",
+    condition: "a process has the name of a member with no known process, but the name is not \
+                unique, and neither its URLs nor its log identify it",
     authority: "kubectl-etcd; etcd#13757",
     meaning: "Several members or processes share its name, so it is attributed to none of them.",
     remedy: "Compare its --initial-advertise-peer-urls and its data with the member list before it is \
@@ -183,7 +184,7 @@ fn state(
         ),
         ProcessState::Created => (
             &CREATED,
-            "the runtime could not start it, or nobody did",
+            "it was never started, or the runtime failed to start it",
             view.commands().start_command(process),
         ),
         ProcessState::Running | ProcessState::Unknown => return None,
@@ -257,7 +258,7 @@ fn out_of_memory(
     let finding = OOM
         .finding(
             member.subject(),
-            "it needed more memory than its limit or the machine has",
+            "it exceeded its memory limit, or the machine ran out of memory",
         )
         .shown_by(
             source(process),
@@ -346,7 +347,7 @@ fn unclear(
         UNCLEAR
             .finding(
                 member.subject(),
-                "members or processes share its name, and nothing else tells them apart",
+                "several members or processes share its name and cannot be distinguished",
             )
             .shown_by(source(process), state_text(process))
             .shown_by("member list", format!("{name}: {}", namesakes.join("; ")))
@@ -373,7 +374,7 @@ fn unlisted(
     } else {
         UNLISTED.finding(
             member.subject(),
-            "it is a left-over of a removed member, or belongs to another cluster",
+            "it belongs to a removed member or to another cluster",
         )
     };
     Some(

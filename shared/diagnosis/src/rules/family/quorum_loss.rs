@@ -15,8 +15,8 @@ pub(crate) const LOST: Rule = Rule {
     title: "the cluster has no quorum",
     severity: Severity::Critical,
     rank: rank::ROOT,
-    condition: "no voter answers a linearizable read with the list's ids, and fewer voters than \
-                ⌊n/2⌋+1 can still be alive, or a living voter says that it has no leader",
+    condition: "no voting member serves a linearizable read with the listed ids, and either fewer \
+                than ⌊n/2⌋+1 can still be running or a running one reports that it has no leader",
     authority: "raft; etcd FAQ",
     meaning: "etcd rejects writes and linearizable reads, so the Kubernetes API is down. That \
               alone loses no data.",
@@ -30,8 +30,8 @@ pub(crate) const SLOW: Rule = Rule {
     title: "the cluster is too slow to serve reads",
     severity: Severity::Degraded,
     rank: rank::STATE,
-    condition: "no voter answers a linearizable read in time, and a majority follows one leader in a \
-                term that does not change",
+    condition: "no voting member serves a linearizable read in time, but a majority follows one \
+                leader in a stable term",
     authority: "raft (CheckQuorum)",
     meaning: "The cluster has a quorum, but slow disks, a lack of CPU, a slow network or high \
               load make requests time out.",

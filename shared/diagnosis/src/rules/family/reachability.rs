@@ -30,8 +30,8 @@ const UNREACHABLE: Rule = Rule {
     title: "the member is unreachable",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 4,
-    condition: "the dial to its client URL times out, or there is no route",
-    authority: "the dial timeout in use",
+    condition: "the connection to its client URL times out, or there is no route",
+    authority: "--dial-timeout",
     meaning: "The node is off, or packets are dropped on the way. etcd may still be running.",
     remedy: "Check the node, its network and any firewall on ports 2379 and 2380. Do not replace \
              the member while it may be running.",
@@ -53,8 +53,8 @@ const NO_ANSWER: Rule = Rule {
     title: "the member accepts connections but does not respond",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 5,
-    condition: "connected, but no call is answered within the command timeout",
-    authority: "the command timeout in use",
+    condition: "the connection succeeds, but every request times out",
+    authority: "--command-timeout",
     meaning: "etcd is frozen, or it is waiting for a quorum, its database lock or its disk.",
     remedy: "Check the process, the lock on member/snap/db, and the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
@@ -75,7 +75,7 @@ pub(crate) const NO_QUORUM_READ: Rule = Rule {
     title: "the member is running but cannot serve linearizable reads",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 2,
-    condition: "status or a serializable read is answered, a linearizable read is not",
+    condition: "a status request or serializable read succeeds, but a linearizable read fails",
     authority: "etcd API guarantees",
     meaning: "It has no contact with a leader that has a quorum.",
     remedy: "Check its peer port (2380) to and from the other members.",
@@ -86,7 +86,7 @@ const SERVER_ERROR: Rule = Rule {
     title: "the member answers reads with an error",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 6,
-    condition: "a read is answered with an error of etcd's own",
+    condition: "etcd returns an error for a read",
     authority: "etcd API",
     meaning: "etcd is running but rejects the request.",
     remedy: "Fix the cause that the error reports.",
@@ -97,10 +97,9 @@ const BROKEN: Rule = Rule {
     title: "the connection to the member is dropped",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 3,
-    condition: "connected, and the connection ends without an answer",
+    condition: "the connection succeeds, then closes without a response",
     authority: "TCP",
-    meaning: "etcd exited during the request, or a proxy or another program closed the \
-              connection.",
+    meaning: "etcd exited during the request, or a proxy or another process closed the connection.",
     remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -109,7 +108,8 @@ const TLS: Rule = Rule {
     title: "the TLS handshake with the member fails",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 6,
-    condition: "its handshake fails, or it refuses our certificate, while other members answer",
+    condition: "the TLS handshake fails or the client certificate is rejected, while other \
+                members respond",
     authority: "TLS",
     meaning: "This member's certificate, key or CA file differs from the others'.",
     remedy: "Compare its --cert-file, --key-file and --trusted-ca-file with the other members'.",
@@ -120,9 +120,9 @@ const PLAIN_HTTP: Rule = Rule {
     title: "the member uses plain HTTP where TLS is expected, or the reverse",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 6,
-    condition: "its port answers in the other protocol, while other members answer",
+    condition: "its port uses the other protocol, while other members respond",
     authority: "TLS",
-    meaning: "The scheme of its --listen-client-urls is not that of its advertised client URL.",
+    meaning: "Its --listen-client-urls and its advertised client URL have different schemes.",
     remedy: "Make --listen-client-urls and --advertise-client-urls agree on http or https.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -131,10 +131,10 @@ const NOT_ETCD: Rule = Rule {
     title: "something that is not etcd answers at the member's address",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM + 7,
-    condition: "its port answers without etcd's v3 API, while other members answer",
+    condition: "its port does not serve etcd's v3 API, while other members respond",
     authority: "etcd API",
-    meaning: "Another program took the port, or the address belongs to another machine now.",
-    remedy: "See what listens there (`ss -ltnp` on the node).",
+    meaning: "Another process is using the port, or the address now belongs to another machine.",
+    remedy: "Find the process that is listening by running `ss -ltnp` on the node.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const NOT_ASKED: Rule = Rule {
@@ -142,7 +142,7 @@ const NOT_ASKED: Rule = Rule {
     title: "the member could not be checked",
     severity: Severity::Degraded,
     rank: rank::SYMPTOM,
-    condition: "a listed member has no endpoint that can be asked from here",
+    condition: "a listed member has no endpoint that can be queried from this machine",
     authority: "kubectl-etcd",
     meaning: "The access method in use cannot reach this member.",
     remedy: "Pass its endpoint with `--endpoints`, or reach its node with `--ssh`.",
@@ -189,23 +189,23 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         }
         ProbeErrorKind::Refused if member.health.is_unknown() => (
             &REFUSED,
-            "it refuses connections: etcd does not run there, or a firewall refuses",
+            "it refuses connections: etcd is not running, or a firewall rejects them",
         ),
-        ProbeErrorKind::Refused => (&REFUSED, "its host answers, but no etcd listens there"),
+        ProbeErrorKind::Refused => (&REFUSED, "its host is reachable, but etcd is not listening"),
         ProbeErrorKind::NoAnswer | ProbeErrorKind::HandshakeTimeout => (
             &NO_ANSWER,
             "etcd is frozen, or it is waiting for its database or disk",
         ),
-        ProbeErrorKind::Dns => (&NAME, "its client URL names a host unknown on this machine"),
+        ProbeErrorKind::Dns => (&NAME, "this machine cannot resolve the host in its client URL"),
         ProbeErrorKind::Server | ProbeErrorKind::NoLeader => {
-            (&SERVER_ERROR, "etcd runs there and refuses the call")
+            (&SERVER_ERROR, "etcd is running but rejects the request")
         }
         ProbeErrorKind::Other => (&BROKEN, "the connection closed without a response"),
         // If nobody answers, it is more likely our side: then the family "access" speaks.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
             &certificates::FOREIGN,
-            "its certificate was signed by another CA than the other members'",
+            "its certificate and those of the other members are signed by different CAs",
         ),
         ProbeErrorKind::CertificateExpired => (
             &certificates::EXPIRED,
@@ -213,7 +213,7 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         ),
         ProbeErrorKind::CertificateName => (
             &certificates::ADDRESS_REFUSED,
-            "its certificate does not name the address it is reached by",
+            "its certificate is not valid for the address used to reach it",
         ),
         ProbeErrorKind::ClientCertificate | ProbeErrorKind::Tls => (
             &TLS,
@@ -221,14 +221,14 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         ),
         ProbeErrorKind::PlainHttp => (
             &PLAIN_HTTP,
-            "its port and its URL disagree about http and https",
+            "the scheme of its URL does not match the protocol of its port",
         ),
-        ProbeErrorKind::NotEtcd => (&NOT_ETCD, "another program answers on its client port"),
+        ProbeErrorKind::NotEtcd => (&NOT_ETCD, "another process is listening on its client port"),
         _ => return None,
     };
     let finding = rule
         .finding(member.subject(), cause)
-        .shown_by(format!("dial of {}", member.endpoint()), &error.message);
+        .shown_by(format!("connection to {}", member.endpoint()), &error.message);
     Some(advise(view, member, finding))
 }
 

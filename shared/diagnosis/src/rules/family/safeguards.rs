@@ -17,8 +17,8 @@ const CORRUPTION_CHECKS: Rule = Rule {
     title: "the initial corruption check is disabled",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "the flags and environment of a running member turn on neither the initial \
-                corruption check nor the feature gate InitialCorruptCheck",
+    condition: "a running member enables neither the initial corruption check nor the \
+                InitialCorruptCheck feature gate in its flags or environment",
     authority: "etcd data corruption guide",
     meaning: "With the check, a member with inconsistent data refuses to start.",
     remedy: "Add --experimental-initial-corrupt-check=true (3.4, 3.5) or \
@@ -30,7 +30,7 @@ const RESTART_POLICY: Rule = Rule {
     title: "etcd does not restart automatically",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "the container of a running member has another restart policy than always or \
+    condition: "the restart policy of a running member's container is neither always nor \
                 unless-stopped",
     authority: "Docker; RKE1 uses always",
     meaning: "After a reboot this member stays down, unless a service starts it.",

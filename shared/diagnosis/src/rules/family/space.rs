@@ -21,7 +21,7 @@ pub(crate) const QUOTA: Rule = Rule {
     title: "the database is close to its quota",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "database size over quota: from 80 % warning, from 95 % critical",
+    condition: "the database has reached 80 % (warning) or 95 % (critical) of its quota",
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
     meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
     remedy: "If much of it is free, defragment one member at a time, the leader last. Otherwise \
@@ -33,8 +33,8 @@ pub(crate) const FRAGMENTED: Rule = Rule {
     title: "much of the database file is free space",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "more than 45 % of a file of 100 MB or more is free, or more than half where over \
-                100 MiB are in use",
+    condition: "more than 45 % of a file of at least 100 MB is free, or more than half is free \
+                and over 100 MiB is in use",
     authority: "cluster-etcd-operator (45 %, 100 MB), etcd mixin (0.5, 100 MiB)",
     meaning: "Free pages count towards the quota until the database is defragmented.",
     remedy: "Defragment one member at a time, the leader last. A member is unavailable meanwhile.",

@@ -37,8 +37,8 @@ const WIDE_SKEW: Rule = Rule {
     rank: rank::OWN,
     condition: "the members' minor versions are two or more apart",
     authority: "etcd upgrade guides",
-    meaning: "etcd supports one minor version of difference only; a member further away does not \
-              join again after a restart.",
+    meaning: "etcd supports a difference of only one minor version. Beyond that, a member cannot \
+              rejoin after a restart.",
     remedy: "Bring the members to one version, one minor version at a time.",
     reference: "https://etcd.io/docs/latest/upgrades/",
 };
@@ -70,7 +70,7 @@ const REMOVAL_PANIC: Rule = Rule {
     severity: Severity::Warning,
     rank: rank::OWN,
     condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3 (etcd#20340)",
-    authority: "etcd#13196; seen live",
+    authority: "etcd#13196; reproduced",
     meaning: "After a member is removed, the others can panic at their next restart.",
     remedy: "Upgrade to the latest patch release before you remove or replace a member.",
     reference: "https://github.com/etcd-io/etcd/issues/13196",

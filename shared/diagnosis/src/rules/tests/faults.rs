@@ -155,7 +155,7 @@ fn learner_stuck(observation: &mut Observation) {
     let member = at(observation, 3);
     member.listed.as_mut().unwrap().is_learner = true;
     member.linearizable_read = Probe::Skipped {
-        reason: "a learner answers no linearizable reads".to_owned(),
+        reason: "a learner does not serve linearizable reads".to_owned(),
     };
     member.process.as_mut().unwrap().started_at = Some(now());
     if let Probe::Answered { value, .. } = &mut member.status {
@@ -204,7 +204,7 @@ fn certificate_of(observation: &mut Observation, kind: ProbeErrorKind) {
                 value.verified = Err("it has expired".to_owned());
             } else {
                 certificate.issuer = "CN=other-ca".to_owned();
-                value.verified = Err("it is signed by another CA than the one given".to_owned());
+                value.verified = Err("it is signed by another CA, not the specified one".to_owned());
             }
         }
     }

@@ -84,7 +84,7 @@ fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
     assert!(finding.cause.contains("a cluster of one member"));
     assert_eq!(
         finding.evidence[0].text,
-        "cluster id bad, the member list's is 7b11b47dcc5210c4"
+        "cluster id bad, but the member list has 7b11b47dcc5210c4"
     );
     assert_eq!(
         finding.remedy.commands,
@@ -200,7 +200,7 @@ fn force_new_cluster_that_has_done_its_work_is_seen() {
     assert_eq!(finding.severity, Severity::Critical);
     assert_eq!(
         finding.title,
-        "force-new-cluster has made a cluster of one member"
+        "force-new-cluster reduced the cluster to one member"
     );
 }
 

@@ -34,7 +34,7 @@ fn in_pods() -> Observation {
         etcd: Some(EtcdPlace {
             source: "kubeadm".to_owned(),
             distribution: Some(Distribution::Kubeadm),
-            what: "static pods made by kubeadm".to_owned(),
+            what: "kubeadm static pods".to_owned(),
             static_pods: true,
         }),
         nodes: (1..=3).map(node).collect(),

@@ -137,7 +137,7 @@ fn one_survivor_without_a_leader_means_quorum_lost_from_here() {
     assert!(
         assessment
             .summary
-            .contains("2 unreachable, which may be running, perhaps as a quorum of their own")
+            .contains("2 unreachable, which may be running with their own quorum")
     );
     let top = &assessment.findings[0];
     assert_eq!(top.title, "the members that answer have no quorum");

@@ -32,7 +32,7 @@ pub fn parse(name: &str, text: &str) -> Option<ManifestFile> {
         // A backup's pod, say, is nobody's business; kubeadm's own file must be etcd's.
         Ok(value) if name != "etcd.yaml" && is_pod(&value) => return None,
         Ok(value) if value.is_null() => "it is empty".to_owned(),
-        Ok(_) => "it is no pod with an etcd container".to_owned(),
+        Ok(_) => "it does not define a pod with an etcd container".to_owned(),
         Err(error) => error
             .to_string()
             .lines()

@@ -36,7 +36,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         })
         .collect();
     let mut found = Discovered::of_pods(
-        "etcd-manager of kops, cluster main",
+        "the main cluster of kops etcd-manager",
         Runs::StaticPods,
         pods,
         MAIN_CLIENT_PORT,

@@ -29,8 +29,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         .iter()
         .any(|pod| pod.process.pod.as_ref().is_some_and(|facts| facts.mirror));
     let (what, runs) = match (is_kind, mirror) {
-        (true, _) => ("static pods of kind (kubeadm)", Runs::StaticPods),
-        (false, true) => ("static pods made by kubeadm", Runs::StaticPods),
+        (true, _) => ("kind (kubeadm) static pods", Runs::StaticPods),
+        (false, true) => ("kubeadm static pods", Runs::StaticPods),
         (false, false) => ("pods labelled component=etcd", Runs::Pods),
     };
     Some(Discovered::of_pods(what, runs, pods, 2379))

@@ -29,10 +29,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     {
         (
             Some(Distribution::Rke1),
-            "containers of RKE1 on the nodes with the etcd role",
+            "RKE1 containers on the nodes with the etcd role",
         )
     } else {
-        (None, "services of the nodes with the etcd role")
+        (None, "services on the nodes with the etcd role")
     };
     let mut found = Discovered::without_pods(what, Runs::Nodes);
     found.distribution = distribution;

@@ -63,16 +63,16 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     }
     if has_label("microk8s.io/cluster") {
         return nowhere(
-            "dqlite of MicroK8s".to_owned(),
+            "MicroK8s with dqlite".to_owned(),
             "this is MicroK8s, whose datastore is dqlite, not etcd".to_owned(),
         );
     }
     if objects.any_kubelet("+k3s") {
         // Embedded etcd labels its nodes; without the label it is sqlite or an external store.
         return nowhere(
-            "no etcd of k3s".to_owned(),
-            "this is k3s without the etcd role on any node: its datastore is sqlite, or an \
-             external one that its --datastore-endpoint names"
+            "k3s without embedded etcd".to_owned(),
+            "this is k3s without the etcd role on any node: it uses sqlite, or the external \
+             datastore in --datastore-endpoint"
                 .to_owned(),
         );
     }

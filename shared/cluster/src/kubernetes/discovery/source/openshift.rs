@@ -23,7 +23,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         2379,
     );
     Some(found.noted(
-        "the cluster-etcd-operator owns these members: `oc get etcd cluster -o yaml` has its own \
-         conditions",
+        "the cluster-etcd-operator manages these members; check its conditions with `oc get etcd \
+         cluster -o yaml`",
     ))
 }

@@ -15,8 +15,8 @@ const MAKERS: &[(&str, &str)] = &[
         "HyperShift, for a hosted control plane",
     ),
     // gardener/etcd-druid.
-    ("gardener.cloud/role", "etcd-druid of Gardener"),
-    ("druid.gardener.cloud/scaleable", "etcd-druid of Gardener"),
+    ("gardener.cloud/role", "Gardener's etcd-druid"),
+    ("druid.gardener.cloud/scaleable", "Gardener's etcd-druid"),
     // kubermatic: the seed's namespace of a user cluster.
     (
         "etcd.kubermatic.k8c.io/tls-peer-enabled",
@@ -43,8 +43,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if groups.len() > 1 {
         let mut found = Discovered::without_pods("several etcd clusters in pods", Runs::Nowhere);
         found.notes.push(format!(
-            "this API server shows {} etcd clusters, none of them its own: {}; choose one with \
-             `--namespace NAMESPACE`",
+            "this cluster hosts {} etcd clusters, and its API server uses none of them: {}; \
+             choose one with `--namespace NAMESPACE`",
             places.len(),
             places.join(", ")
         ));
@@ -53,7 +53,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     let ((namespace, owner), pods) = groups.into_iter().next()?;
     let maker = pods.first().and_then(|(pod, _)| maker(pod));
     let what = match maker {
-        Some(maker) => format!("pods of {maker} ({owner} in namespace {namespace})"),
+        Some(maker) => format!("pods managed by {maker} ({owner} in namespace {namespace})"),
         None => format!("pods of {owner} in namespace {namespace}"),
     };
     let etcd = pods.into_iter().map(|(_, etcd)| etcd).collect();

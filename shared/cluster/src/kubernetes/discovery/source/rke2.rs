@@ -18,7 +18,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         return None;
     }
     Some(Discovered::of_pods(
-        "static pods of RKE2",
+        "RKE2 static pods",
         Runs::StaticPods,
         pods,
         2379,

@@ -13,10 +13,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     {
         return None;
     }
-    let mut found = Discovered::without_pods("a service of the Talos machines", Runs::Nodes);
+    let mut found = Discovered::without_pods("a service on the Talos machines", Runs::Nodes);
     found.endpoints = endpoints_on(&control_plane(objects));
     Some(found.noted(
-        "Talos keeps etcd's certificates on its machines: `talosctl etcd status` checks etcd there, \
-         and `talosctl etcd members` lists them",
+        "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
+         and list the members with `talosctl etcd members`",
     ))
 }
