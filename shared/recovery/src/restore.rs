@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory};
+use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use cluster::machine::{CommandOutput, Machine, Socket};
 use diagnosis::model::{ClusterId, ProbeErrorKind};
 use diagnosis::recovery::{BaseData, REVISION_BUMP, Source};
-use futures_util::future::BoxFuture;
 use replacement::node::fatal_words;
 
 use crate::files::{self, local_error, save_snapshot};
@@ -343,11 +342,10 @@ fn failure(output: std::io::Result<CommandOutput>) -> String {
 
 struct UnixSocket(Arc<dyn Machine>, String);
 
+#[async_trait]
 impl StreamFactory for UnixSocket {
-    fn open<'a>(&'a self, _: &'a Endpoint) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async {
-            let stream = self.0.connect(Socket::Unix(&self.1)).await;
-            stream.map_err(|error| EtcdError::from_io(&self.1, &error))
-        })
+    async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let stream = self.0.connect(Socket::Unix(&self.1)).await;
+        stream.map_err(|error| EtcdError::from_io(&self.1, &error))
     }
 }

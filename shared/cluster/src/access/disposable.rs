@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 use tokio::net::TcpStream;
 
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
@@ -22,22 +22,18 @@ pub struct Disposable {
 /// Streams to the ports on 127.0.0.1.
 pub(super) struct Loopback(pub(super) Disposable);
 
+#[async_trait]
 impl StreamFactory for Loopback {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let failed = |error: &std::io::Error| EtcdError::from_io(&endpoint.to_string(), error);
-            let Some(port) = self.0.ports.get(&endpoint.host) else {
-                // Nothing else belongs to it: another cluster must not be reached by mistake.
-                return Err(failed(&std::io::ErrorKind::AddrNotAvailable.into()));
-            };
-            let stream = TcpStream::connect(("127.0.0.1", *port))
-                .await
-                .map_err(|error| failed(&error))?;
-            let _ = stream.set_nodelay(true);
-            Ok(Box::new(stream) as Box<dyn Stream>)
-        })
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let failed = |error: &std::io::Error| EtcdError::from_io(&endpoint.to_string(), error);
+        let Some(port) = self.0.ports.get(&endpoint.host) else {
+            // Nothing else belongs to it: another cluster must not be reached by mistake.
+            return Err(failed(&std::io::ErrorKind::AddrNotAvailable.into()));
+        };
+        let stream = TcpStream::connect(("127.0.0.1", *port))
+            .await
+            .map_err(|error| failed(&error))?;
+        let _ = stream.set_nodelay(true);
+        Ok(Box::new(stream))
     }
 }

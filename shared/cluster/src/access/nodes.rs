@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use base::error::ShownError;
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 
 use super::source::machine::Installation;
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
@@ -81,24 +81,20 @@ impl fmt::Debug for DiscoveredNodes {
 }
 
 /// Connects to a member from its own node or, if that is unreachable, from another.
+#[async_trait]
 impl StreamFactory for DiscoveredNodes {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let mut nodes = self.all();
-            nodes.sort_by_key(|node| !node.is_called(&endpoint.host));
-            let stream = match nodes.iter().find_map(DiscoveredNode::connection) {
-                Some(machine) => {
-                    machine
-                        .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-                        .await
-                }
-                None => Err(std::io::Error::other("all ssh connections were lost")),
-            };
-            stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
-        })
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let mut nodes = self.all();
+        nodes.sort_by_key(|node| !node.is_called(&endpoint.host));
+        let stream = match nodes.iter().find_map(DiscoveredNode::connection) {
+            Some(machine) => {
+                machine
+                    .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+                    .await
+            }
+            None => Err(std::io::Error::other("all ssh connections were lost")),
+        };
+        stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 
     fn overhead(&self) -> Duration {

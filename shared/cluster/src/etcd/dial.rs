@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -23,12 +23,10 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// Makes byte streams to endpoints: plain TCP, or a tunnel such as the Kubernetes port-forward.
+#[async_trait]
 pub trait StreamFactory: Send + Sync {
     /// Opens a stream to the endpoint's host and port.
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>>;
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError>;
 
     /// What a tunnel takes beside the connection itself: it comes on top of the time allowed.
     fn overhead(&self) -> Duration {
@@ -39,19 +37,15 @@ pub trait StreamFactory: Send + Sync {
 /// Plain TCP.
 struct Tcp;
 
+#[async_trait]
 impl StreamFactory for Tcp {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port))
-                .await
-                .map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))?;
-            // Small requests: do not wait for more to send.
-            let _ = stream.set_nodelay(true);
-            Ok(Box::new(stream) as Box<dyn Stream>)
-        })
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port))
+            .await
+            .map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))?;
+        // Small requests: do not wait for more to send.
+        let _ = stream.set_nodelay(true);
+        Ok(Box::new(stream))
     }
 }
 

@@ -17,6 +17,8 @@ mod tls_probe;
 mod watched;
 pub mod wire;
 
+/// For implementations of [`StreamFactory`].
+pub use async_trait::async_trait;
 pub use certificate::certificate_facts;
 pub use client::EtcdClient;
 pub use dial::{Connection, Dialer, Stream, StreamFactory};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use diagnosis::model::{Distribution, KubernetesObservation};
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
 use crate::kubernetes::helper_pod::HelperStreams;
@@ -67,31 +67,27 @@ impl PodStreams {
     }
 }
 
+#[async_trait]
 impl StreamFactory for PodStreams {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let name = endpoint.to_string();
-            let known = self.pods.get(&endpoint.host);
-            let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
-                if let Some(helper) = &self.helper {
-                    return helper.open(endpoint).await;
-                }
-                return Err(EtcdError::NoRoute {
-                    endpoint: name,
-                    why: "no etcd pod has that address: there is nothing to forward to".to_owned(),
-                });
-            };
-            match port_forward(&self.target, namespace, pod, endpoint.port).await {
-                Ok(stream) => Ok(Box::new(stream) as Box<dyn Stream>),
-                Err(error) => match &self.helper {
-                    Some(helper) if known.is_none() => helper.open(endpoint).await,
-                    _ => Err(not_forwarded(name, &error)),
-                },
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let name = endpoint.to_string();
+        let known = self.pods.get(&endpoint.host);
+        let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
+            if let Some(helper) = &self.helper {
+                return helper.open(endpoint).await;
             }
-        })
+            return Err(EtcdError::NoRoute {
+                endpoint: name,
+                why: "no etcd pod has that address: there is nothing to forward to".to_owned(),
+            });
+        };
+        match port_forward(&self.target, namespace, pod, endpoint.port).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => match &self.helper {
+                Some(helper) if known.is_none() => helper.open(endpoint).await,
+                _ => Err(not_forwarded(name, &error)),
+            },
+        }
     }
 
     fn overhead(&self) -> Duration {

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 use kube::api::AttachedProcess;
 use node_helper::Outcome;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
@@ -30,46 +30,42 @@ impl HelperStreams {
     }
 }
 
+#[async_trait]
 impl StreamFactory for HelperStreams {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let name = endpoint.to_string();
-            let no_route = |why: String| EtcdError::NoRoute {
-                endpoint: name.clone(),
-                why,
-            };
-            let port = endpoint.port.to_string();
-            let words = [PROGRAM, "connect", &endpoint.host, &port];
-            let mut process = start(self.pod.target(), &self.pod.at(), &words, true)
-                .await
-                .map_err(|error| no_route(error.to_string()))?;
-            let (Some(input), Some(output), Some(said)) =
-                (process.stdin(), process.stdout(), process.stderr())
-            else {
-                return Err(no_route("the exec session has no input or output streams".to_owned()));
-            };
-            let mut first = String::new();
-            let _ = BufReader::new(said).read_line(&mut first).await;
-            match node_helper::parse(&first).unwrap_or_default().first() {
-                Some(Outcome::Connect { .. }) => Ok(Box::new(Bridged {
-                    input: Box::pin(input),
-                    output: Box::pin(output),
-                    process,
-                }) as Box<dyn Stream>),
-                Some(Outcome::Failed { errno, .. }) => {
-                    let error = io::Error::from_raw_os_error(*errno);
-                    Err(EtcdError::from_io(&name, &error))
-                }
-                _ => Err(no_route(format!(
-                    "the helper on node {} did not connect: {}",
-                    self.pod.node(),
-                    first.trim()
-                ))),
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let name = endpoint.to_string();
+        let no_route = |why: String| EtcdError::NoRoute {
+            endpoint: name.clone(),
+            why,
+        };
+        let port = endpoint.port.to_string();
+        let words = [PROGRAM, "connect", &endpoint.host, &port];
+        let mut process = start(self.pod.target(), &self.pod.at(), &words, true)
+            .await
+            .map_err(|error| no_route(error.to_string()))?;
+        let (Some(input), Some(output), Some(said)) =
+            (process.stdin(), process.stdout(), process.stderr())
+        else {
+            return Err(no_route("the exec session has no input or output streams".to_owned()));
+        };
+        let mut first = String::new();
+        let _ = BufReader::new(said).read_line(&mut first).await;
+        match node_helper::parse(&first).unwrap_or_default().first() {
+            Some(Outcome::Connect { .. }) => Ok(Box::new(Bridged {
+                input: Box::pin(input),
+                output: Box::pin(output),
+                process,
+            })),
+            Some(Outcome::Failed { errno, .. }) => {
+                let error = io::Error::from_raw_os_error(*errno);
+                Err(EtcdError::from_io(&name, &error))
             }
-        })
+            _ => Err(no_route(format!(
+                "the helper on node {} did not connect: {}",
+                self.pod.node(),
+                first.trim()
+            ))),
+        }
     }
 
     fn overhead(&self) -> Duration {

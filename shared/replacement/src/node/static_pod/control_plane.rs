@@ -14,7 +14,7 @@ use base64::Engine as _;
 use cluster::cri;
 use cluster::etcd::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
 use cluster::machine::{Machine, Socket};
-use futures_util::future::BoxFuture;
+use async_trait::async_trait;
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 
@@ -162,17 +162,13 @@ pub fn labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
 
 struct FromNode(Arc<dyn Machine>);
 
+#[async_trait]
 impl StreamFactory for FromNode {
-    fn open<'a>(
-        &'a self,
-        endpoint: &'a Endpoint,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, EtcdError>> {
-        Box::pin(async move {
-            let stream = self
-                .0
-                .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-                .await;
-            stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
-        })
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let stream = self
+            .0
+            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+            .await;
+        stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 }
