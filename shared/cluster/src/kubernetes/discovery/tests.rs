@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::ProcessState;
+use diagnosis::model::{Distribution, EtcdPlace, KubernetesObservation, ProcessKind, ProcessState};
+use diagnosis::testing;
 
 use super::{ApiObjects, Discovery, Runs, discover};
 
@@ -303,4 +304,113 @@ fn a_named_namespace_is_not_answered_with_the_nodes_etcd() {
         of_nodes += 1;
     }
     assert!(of_nodes > 1);
+}
+
+/// The advice for a corrupt second member, on the distribution that is recognized from `found`.
+fn advice(found: Discovery, expected: Distribution) -> String {
+    assert_eq!(found.found.distribution, Some(expected));
+    let mut observation = testing::cluster(3);
+    let panic = "panic: freepages: failed to get all reachable pages (page 7: multiple references)";
+    testing::crash_loop(testing::at(&mut observation, 2), &[panic]);
+    for (index, member) in observation.members.iter_mut().enumerate() {
+        member.node = found.nodes.get(index).cloned();
+        member.process.as_mut().unwrap().kind = ProcessKind::LocalProcess;
+    }
+    observation.kubernetes = Some(KubernetesObservation {
+        etcd: Some(EtcdPlace {
+            distribution: found.found.distribution,
+            ..EtcdPlace::default()
+        }),
+        ..KubernetesObservation::default()
+    });
+    let remedy = testing::findings(observation).remove(0).remedy;
+    format!("{}\n{}", remedy.text, remedy.commands.join("\n"))
+}
+
+#[track_caller]
+fn assert_steps(advice: &str, steps: &[&str]) {
+    assert!(!advice.contains("etcd-replace"), "{advice}");
+    let mut rest = advice;
+    for step in steps {
+        let found = rest.split_once(step);
+        (_, rest) = found.unwrap_or_else(|| panic!("{step:?} is missing or too early:\n{advice}"));
+    }
+}
+
+#[test]
+fn k0s_gets_a_token_before_the_member_leaves() {
+    let steps = [
+        "k0scontroller.service on etcd-n2",
+        "ssh 10.0.0.3 'sudo k0s token create --role=controller",
+        "ssh 10.0.0.2 'sudo k0s stop'",
+        "ssh 10.0.0.3 'sudo k0s etcd leave --peer-address 10.0.0.2'",
+        "ssh 10.0.0.2 'sudo mv /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z'",
+        "ssh 10.0.0.2 'sudo k0s start'",
+    ];
+    assert_steps(&advice(found_in("k0s-1.31"), Distribution::K0s), &steps);
+}
+
+#[test]
+fn canonical_kubernetes_rejoins_through_its_arguments_file() {
+    // These nodes are not recorded from a cluster. Neither etcd nor the API server runs as a pod.
+    let nodes = [(1, "control-plane"), (2, "control-plane"), (3, "control-plane"), (4, "worker")];
+    let nodes = nodes.map(|(number, role)| {
+        serde_json::json!({
+            "metadata": {
+                "name": format!("node-{number}"),
+                "labels": {"k8sd.io/role": role, format!("node-role.kubernetes.io/{role}"): ""},
+            },
+            "status": {
+                "addresses": [{"type": "InternalIP", "address": format!("10.0.0.{number}")}],
+                "conditions": [{"type": "Ready", "status": "True"}],
+            },
+        })
+    });
+    let objects = serde_json::json!({"version": "v1.34.1", "nodes": nodes});
+    let found = discover(&serde_json::from_value(objects).unwrap()).unwrap();
+    assert_eq!((found.nodes.len(), found.found.endpoints.len()), (3, 3));
+    let steps = [
+        "Do not use `k8s remove-node`",
+        "ssh 10.0.0.2 'sudo snap stop --disable k8s.etcd'",
+        "member remove a100000000000002",
+        "ssh 10.0.0.2 'sudo mv /var/snap/k8s/common/var/lib/etcd/data/member ",
+        "--initial-cluster=etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=",
+        "=existing | ssh 10.0.0.2 'sudo tee -a /var/snap/k8s/common/args/etcd'",
+        "member add etcd-n2 --peer-urls https://10.0.0.2:2380",
+        "ssh 10.0.0.2 'sudo snap start --enable k8s.etcd'",
+    ];
+    assert_steps(&advice(found, Distribution::Canonical), &steps);
+}
+
+#[test]
+fn kops_empties_the_volume_of_the_member() {
+    let steps = [
+        "On i-0bbb0123456789abc:",
+        "`state`, `data` and `data-trashcan` off the volume of etcd-n2",
+        "member remove a100000000000002",
+    ];
+    assert_steps(&advice(found_in("kops-1.29"), Distribution::Kops), &steps);
+}
+
+#[test]
+fn talos_resets_only_the_broken_machine() {
+    let steps = [
+        "erases all of /var on talos-cp-2",
+        "talosctl --nodes 10.0.0.3 etcd snapshot",
+        "talosctl --nodes 10.0.0.3 etcd remove-member a100000000000002",
+        "talosctl --nodes 10.0.0.2 reset",
+    ];
+    assert_steps(&advice(found_in("talos-1.34"), Distribution::Talos), &steps);
+}
+
+#[test]
+fn openshift_removes_the_member_from_a_healthy_pod() {
+    let steps = [
+        "oc debug node/master-1 -- chroot /host mv /etc/kubernetes/manifests/etcd-pod.yaml",
+        "oc rsh -n openshift-etcd etcd-master-2 etcdctl member remove a100000000000002",
+        "oc debug node/master-1 -- chroot /host mv /var/lib/etcd/member",
+        r#""forceRedeploymentReason":"replace-a100000000000002""#,
+    ];
+    let found = found_in("openshift-4.16");
+    assert_steps(&advice(found, Distribution::OpenShift), &steps);
 }
