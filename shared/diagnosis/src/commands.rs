@@ -341,24 +341,26 @@ impl Commands<'_> {
         process: &ProcessObservation,
         there: &str,
         to: &str,
-    ) -> [String; 2] {
+    ) -> Vec<String> {
+        // On its own line, because an interactive zsh passes a trailing comment to the command.
+        const ERASE: &str = "# The image may lack rm, so overwrite the copy in the container with an empty file";
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
             let file = format!("{}:{there}", process.name);
             let read = self.run_docker(process, &format!("cp {file} -"));
             let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
-            return [format!("(umask 077; {read} | tar -xOf - > {to})"), empty];
+            return vec![format!("(umask 077; {read} | tar -xOf - > {to})"), ERASE.to_owned(), empty];
         }
         if process.kind == ProcessKind::DockerContainer {
             let (docker, name) = (self.docker_client(process), &process.name);
-            return [
+            return vec![
                 format!("{docker} cp {name}:{there} {to}"),
-                // Many images of etcd have no `rm`: an empty file takes its place.
-                format!("f=$(mktemp) && {docker} cp \"$f\" {name}:{there}; rm \"$f\""),
+                ERASE.to_owned(),
+                format!("empty=$(mktemp) && {docker} cp \"$empty\" {name}:{there}; rm \"$empty\""),
             ];
         }
         let node = member.node.as_ref().map(|node| node.name.as_str());
         let node = self.ssh_host(process).or(node);
-        [
+        vec![
             // It holds every Secret.
             format!(
                 "(umask 077; {} > {to})",
