@@ -19,7 +19,7 @@ pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
             "Verdict: {}. {}.",
             assessment.verdict, assessment.summary
         );
-        let _ = writeln!(out, "Checked: {}.", reached(assessment));
+        let _ = writeln!(out, "{}", reached(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
         }
