@@ -32,7 +32,7 @@ struct App {
     printer: PrinterArgs,
     /// The check.
     #[command(flatten)]
-    check: commands::check::CheckArgs,
+    check: commands::CheckArgs,
 }
 
 /// What this program is called.
@@ -85,7 +85,7 @@ pub fn run() -> u8 {
         }
     };
     let printer = app.printer.printer();
-    match commands::run(app.command, &app.check, printer) {
+    match commands::run(app.command, &app.check, NAMES.file, printer) {
         Ok(code) => code,
         Err(error) => {
             printer.error(&error);

@@ -1,63 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use clap::ValueEnum;
 use diagnosis::model::Assessment;
 
 use super::component_status::{component_status_list, component_status_table};
 use super::json::{pretty_json, to_json};
 use super::plain::plain;
 use super::text::text;
-use super::{ContextReport, Outcome, metrics};
-
-/// `-o`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum OutputFormat {
-    /// The members and the findings
-    #[default]
-    Table,
-    /// More columns, all evidence and informational findings
-    Wide,
-    /// The full report as JSON
-    Json,
-    /// The full report as YAML
-    Yaml,
-    /// Metrics for node_exporter's textfile collector
-    Prometheus,
-    /// Only the member names
-    Name,
-    /// The format of `kubectl get componentstatus`, with member names
-    #[value(name = "componentstatus", alias = "cs")]
-    ComponentStatus,
-    /// The format of `kubectl get componentstatus -o json`
-    #[value(name = "componentstatus-json")]
-    ComponentStatusJson,
-}
-
-/// How to print.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ReportOptions {
-    /// The form.
-    pub format: OutputFormat,
-    /// Leave out headers and the summary above the table.
-    pub no_headers: bool,
-    /// Columns of the terminal that it is for; none where a program reads it.
-    pub columns: Option<usize>,
-    /// Sentences instead of columns.
-    pub plain: bool,
-    /// Show all evidence in full, as `-o wide` does.
-    pub all_evidence: bool,
-}
-
-impl ReportOptions {
-    pub(crate) fn is_wide(self) -> bool {
-        self.format == OutputFormat::Wide
-    }
-
-    /// How many lines of evidence a finding shows, if there is a limit.
-    pub(crate) fn evidence_limit(self) -> Option<usize> {
-        (!self.all_evidence && !self.is_wide()).then_some(3)
-    }
-}
+use super::{ContextReport, Outcome, OutputFormat, ReportOptions, metrics};
 
 /// The assessment in the form asked for.
 pub fn render(assessment: &Assessment, options: ReportOptions) -> String {

@@ -4,16 +4,20 @@
 
 mod columns;
 mod component_status;
+mod context;
 mod fleet;
 mod format;
 mod json;
 mod metrics;
+mod options;
 mod plain;
 mod table;
 mod text;
 mod wrap;
 
-pub use fleet::{ContextReport, FleetReport, Outcome};
-pub use format::{OutputFormat, ReportOptions, render};
-pub use json::{pretty_json, to_json};
+pub use context::{ContextReport, Outcome};
+pub use fleet::FleetReport;
+pub use format::render;
+pub use options::{OutputFormat, ReportOptions};
+pub use json::pretty_json;
 pub use table::table;

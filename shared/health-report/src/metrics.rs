@@ -5,7 +5,7 @@
 use diagnosis::model::Verdict;
 use prometheus::{IntGaugeVec, Opts, Registry, TextEncoder};
 
-use crate::fleet::{ContextReport, VERDICTS};
+use crate::context::{ContextReport, VERDICTS};
 
 pub fn encode(reports: &[ContextReport]) -> String {
     // The library rejects only invalid metric and label names, and those are constants.

@@ -3,102 +3,18 @@
 use std::time::Duration;
 
 use base::error::{Kind, ShownError};
-use clap::ValueEnum;
 use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::{AccessArgs, ViaArg};
-use cluster::access::{
-    Environment, Settings, TopologyCache, follows_context, open, parse_duration, settings,
-    with_password,
-};
-use cluster::kubernetes::helper_pod::remove_all;
+use cluster::access::{Environment, follows_context, settings, with_password};
 use cluster::kubernetes::{Selection, cluster_roles, current_context};
-use cluster::observe::{ObserveOptions, SampleCache, observe};
-use cluster::postmortem::{PostmortemOptions, add_evidence};
-use diagnosis::model::{Assessment, Verdict, Via};
-use diagnosis::rules::assess;
-use diagnosis::upgrade::UpgradeTarget;
-use health_report::{ContextReport, FleetReport, OutputFormat, ReportOptions, render};
+use diagnosis::model::Via;
+use health_report::{ContextReport, FleetReport, OutputFormat, render};
 
-use super::fleet::{self, FleetArgs};
-use super::watch;
+use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
+use super::check_args::CheckArgs;
+use super::{fleet, watch};
 use crate::exit;
-
-/// Arguments of the check.
-#[derive(Clone, Debug, clap::Args)]
-pub struct CheckArgs {
-    /// Output format
-    #[arg(
-        short,
-        long,
-        value_enum,
-        default_value_t,
-        value_name = "FORMAT",
-        help_heading = "Output"
-    )]
-    pub output: OutputFormat,
-    /// Omit the headers and the summary
-    #[arg(long, help_heading = "Output")]
-    pub no_headers: bool,
-    /// Repeat the check every SECONDS and show what changed
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "5",
-        value_parser = clap::value_parser!(u64).range(1..),
-        help_heading = "Output"
-    )]
-    pub watch: Option<u64>,
-    /// Exit with 0 if the verdict is better than LEVEL; an unknown verdict always exits with 1
-    #[arg(
-        long,
-        value_enum,
-        default_value_t,
-        value_name = "LEVEL",
-        help_heading = "Output"
-    )]
-    pub fail_on: FailOn,
-    /// Sample etcd's metrics twice, this far apart, to measure current rates
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = "Output")]
-    pub sample: Option<Duration>,
-    /// Report what would break in an upgrade to etcd 3.6 or 3.7
-    #[arg(long, value_name = "VERSION", conflicts_with_all = ["watch", "fleet", "fail_on", "rbac"], help_heading = "Output")]
-    pub upgrade_to: Option<UpgradeTarget>,
-    /// Print the ClusterRoles for each access method, or for the one given with --via, and exit
-    #[arg(long, help_heading = "Access")]
-    pub rbac: bool,
-    /// Copy a crashed member's database from its node and check it for corruption, if it is no
-    /// larger than MIB (default 256)
-    #[arg(
-        long,
-        value_name = "MIB",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "256",
-        help_heading = "Access"
-    )]
-    pub read_db: Option<u32>,
-    /// Which contexts to check
-    #[command(flatten)]
-    pub fleet: FleetArgs,
-    /// How to reach etcd
-    #[command(flatten)]
-    pub access: AccessArgs,
-}
-
-/// `--fail-on`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum FailOn {
-    /// Any finding that needs attention
-    #[default]
-    Warning,
-    /// A member is unhealthy
-    Degraded,
-    /// The cluster has lost quorum
-    QuorumLost,
-}
 
 /// The check: once, or again and again.
 pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
@@ -146,21 +62,6 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     })
 }
 
-/// A runtime on the current thread.
-pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime.map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
-}
-
-/// Removes the helper pods that the current thread created.
-pub async fn remove_helper_pods(printer: Printer) {
-    for (object, error) in remove_all().await {
-        printer.warning(&format!("{object} could not be removed: {error}"));
-    }
-}
-
 async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let settings = settings(&args.access)?;
     // A spinner would erase the password prompts of ssh and sudo.
@@ -206,68 +107,4 @@ async fn interrupted(args: &CheckArgs) {
         std::future::pending::<()>().await;
     }
     stopped().await;
-}
-
-/// One round: access, observation, findings.
-pub async fn once(
-    args: &CheckArgs,
-    settings: Settings,
-    hash: bool,
-) -> Result<Assessment, ShownError> {
-    let access = open(settings).await?;
-    let nodes = access.settings.nodes.clone();
-    let keys = access.cache_keys.clone();
-    let options = ObserveOptions {
-        without_hash: !hash,
-        sample: args.sample,
-        samples: SampleCache::in_home(),
-        only_known: false,
-    };
-    let observation = observe(access, &options).await?;
-    // Only what a quorum confirmed is worth remembering, and not in the place of a cluster that was larger.
-    if observation.has_current_list()
-        && observation.access.seen_before().is_none()
-        && let Some(cache) = TopologyCache::in_home()
-    {
-        // A cache that cannot be written spoils nothing now.
-        let _ = cache.save(&observation, &keys);
-    }
-    let mut assessment = assess(observation);
-    // Not at each round of a watch: whole files are read.
-    if hash {
-        let options = PostmortemOptions {
-            copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
-            docker_context: args.access.docker.docker_context.clone(),
-            nodes,
-        };
-        add_evidence(&mut assessment, &options).await;
-    }
-    Ok(assessment)
-}
-
-/// How to print.
-pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
-    ReportOptions {
-        format: args.output,
-        no_headers: args.no_headers,
-        columns: printer.stdout_columns(),
-        plain: printer.is_plain(),
-        all_evidence: args.read_db.is_some(),
-    }
-}
-
-/// The exit code of a verdict, with the bar where `--fail-on` puts it. "Could not tell" is never
-/// taken for healthy.
-pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
-    let bar = match fail_on {
-        FailOn::Warning => exit::WARNING,
-        FailOn::Degraded => exit::DEGRADED,
-        FailOn::QuorumLost => exit::QUORUM_LOST,
-    };
-    let code = exit::of_verdict(verdict);
-    if verdict != Verdict::Unknown && code < bar {
-        exit::HEALTHY
-    } else {
-        code
-    }
 }

@@ -11,6 +11,8 @@ use db_report::{
 };
 use diagnosis::upgrade::UpgradeTarget;
 
+use super::upgrade;
+
 const EXAMPLES: &str = "\
 Examples:
   # Check a stopped member's data directory
@@ -76,7 +78,8 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     bar.finish_and_clear();
     let report = report?;
     if let Some(target) = args.upgrade_to {
-        return Ok(super::upgrade::files(args, &report, target, printer));
+        let report = upgrade::files(&args.path, args.wal_dir.as_deref(), &report, target);
+return Ok(upgrade::print(&report, args.output == DbFormat::Json, printer));
     }
     match args.output {
         DbFormat::Text => printer.text(&render(&report)),

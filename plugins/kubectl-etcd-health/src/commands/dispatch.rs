@@ -5,8 +5,8 @@ use clap::Subcommand;
 use cli::completion::CompletionCommand;
 use cli::output::Printer;
 
-use super::{check, db, explain, logs};
-use crate::{NAMES, exit};
+use super::{CheckArgs, check, db, explain, logs};
+use crate::exit;
 
 /// The subcommands.
 #[derive(Subcommand)]
@@ -25,7 +25,8 @@ pub enum Command {
 /// Runs a subcommand, or the check.
 pub fn run(
     command: Option<Command>,
-    check: &check::CheckArgs,
+    check: &CheckArgs,
+    binary: &str,
     printer: Printer,
 ) -> Result<u8, ShownError> {
     match command {
@@ -34,7 +35,7 @@ pub fn run(
         Some(Command::Db(args)) => db::cmd_db(&args, printer),
         Some(Command::Explain(args)) => explain::cmd_explain(&args, printer),
         Some(Command::Completion(command)) => command
-            .run(NAMES.file, NAMES.file, printer)
+            .run(binary, binary, printer)
             .map(|()| exit::HEALTHY),
     }
 }

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::{forbid_prompts, stopped};
 use cluster::access::args::KubeArgs;
-use cluster::access::{ContextFile, Environment, follows_context, parse_duration, settings};
+use cluster::access::{ContextFile, Environment, follows_context, settings};
 use cluster::kubernetes::{Fleet, KubeError};
 use diagnosis::model::Assessment;
 use futures_util::{StreamExt as _, stream};
@@ -18,41 +18,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use wildmatch::WildMatch;
 
-use super::check::{CheckArgs, exit_code, once, remove_helper_pods, report_options, runtime};
+use super::check_args::CheckArgs;
+use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
 use crate::exit;
 
 /// How long a cancelled check may take to remove its helper pod and end its child processes.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// Arguments that select many contexts.
-#[derive(Clone, Debug, clap::Args)]
-#[command(
-    next_help_heading = "Multiple clusters",
-    group = clap::ArgGroup::new("fleet")
-        .conflicts_with_all(["context", "kube_cluster", "user", "password", "watch", "rbac"])
-)]
-pub struct FleetArgs {
-    /// Check every context in the kubeconfig and print one row for each
-    #[arg(long, group = "fleet")]
-    all_contexts: bool,
-    /// Check the contexts that match GLOB, such as 'prod-*'; '!GLOB' excludes (can be repeated)
-    #[arg(long, value_name = "GLOB", group = "fleet")]
-    contexts: Vec<String>,
-    /// Number of contexts to check at the same time
-    #[arg(long, value_name = "N", default_value_t = 32, requires = "fleet",
-        value_parser = clap::value_parser!(u16).range(1..=256))]
-    concurrency: u16,
-    /// Time allowed for one context, after which its verdict is unknown
-    #[arg(long, value_name = "DURATION", default_value = "60s", requires = "fleet", value_parser = parse_duration)]
-    context_timeout: Duration,
-}
-
-impl FleetArgs {
-    /// Whether the user asked for more than the current context.
-    pub fn is_requested(&self) -> bool {
-        self.all_contexts || !self.contexts.is_empty()
-    }
-}
 
 /// Checks the selected contexts and prints the report.
 pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {

@@ -2,13 +2,16 @@
 
 //! One file per command.
 
-pub mod check;
-pub mod db;
+mod assess;
+mod check;
+mod check_args;
+mod db;
 mod dispatch;
-pub mod explain;
+mod explain;
 mod fleet;
-pub mod logs;
+mod logs;
 mod upgrade;
-pub mod watch;
+mod watch;
 
+pub use check_args::CheckArgs;
 pub use dispatch::{Command, run};

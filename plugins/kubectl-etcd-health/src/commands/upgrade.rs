@@ -3,6 +3,7 @@
 //! `--upgrade-to`, for a running cluster and for a data directory.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -14,8 +15,8 @@ use diagnosis::upgrade::{
 };
 use health_report::OutputFormat;
 
-use super::check::{CheckArgs, once};
-use super::db::{DbArgs, DbFormat};
+use super::check_args::CheckArgs;
+use super::assess::{once};
 use crate::exit;
 
 /// Checks the running cluster.
@@ -38,7 +39,7 @@ pub async fn cluster(
 }
 
 /// Checks the files that `db` has inspected.
-pub fn files(args: &DbArgs, files: &FilesReport, target: UpgradeTarget, printer: Printer) -> u8 {
+pub fn files(path: &Path, wal_dir: Option<&Path>, files: &FilesReport, target: UpgradeTarget) -> UpgradeReport {
     let state = files
         .database
         .as_ref()
@@ -58,7 +59,7 @@ pub fn files(args: &DbArgs, files: &FilesReport, target: UpgradeTarget, printer:
             .into_iter()
             .map(|member| (member.id, member.is_learner))
             .collect(),
-        v2: read_v2_content(&args.path, args.wal_dir.as_deref(), files)
+        v2: read_v2_content(path, wal_dir, files)
             .map(|v2| V2Store {
                 keys: v2.keys,
                 wal_requests: v2.wal_requests,
@@ -66,15 +67,11 @@ pub fn files(args: &DbArgs, files: &FilesReport, target: UpgradeTarget, printer:
             })
             .map_err(|error| error.to_string()),
     };
-    print(
-        &check_data_directory(&data, target),
-        args.output == DbFormat::Json,
-        printer,
-    )
+    check_data_directory(&data, target)
 }
 
 /// Prints the report and returns the exit code.
-fn print(report: &UpgradeReport, as_json: bool, printer: Printer) -> u8 {
+pub fn print(report: &UpgradeReport, as_json: bool, printer: Printer) -> u8 {
     let (result, code) = match report.verdict {
         UpgradeVerdict::Passed => ("no blockers found", exit::HEALTHY),
         UpgradeVerdict::Warning => ("no blockers found, but there are warnings", exit::WARNING),

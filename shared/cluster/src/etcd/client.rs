@@ -13,7 +13,6 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic_prost::ProstCodec;
 
 use super::dial::{Connection, Dialer};
-use super::snapshot::SnapshotStream;
 use super::{Endpoint, EtcdError, wire};
 
 /// The key that a read probe asks for; it need not exist. etcdctl's `endpoint health` asks the same.
@@ -345,11 +344,7 @@ impl EtcdClient {
                 .server_streaming(request, path, codec)
                 .await
                 .map_err(|status| self.failed(call, &status))?;
-            Ok(SnapshotStream::new(
-                self.clone(),
-                answer.into_inner(),
-                self.call_timeout,
-            ))
+            Ok(SnapshotStream { client: self.clone(), stream: answer.into_inner() })
         };
         timeout(self.call_timeout, work)
             .await
@@ -357,13 +352,13 @@ impl EtcdClient {
     }
 
     /// The error of a failed `call`, with what the connection itself knows.
-    pub(super) fn failed(&self, call: &str, status: &tonic::Status) -> EtcdError {
+    fn failed(&self, call: &str, status: &tonic::Status) -> EtcdError {
         let endpoint = self.connection.endpoint.to_string();
         EtcdError::from_status(&endpoint, call, status, self.connection.fault())
     }
 
     /// The error of a `call` that took too long.
-    pub(super) fn timed_out(&self, call: &str) -> EtcdError {
+    fn timed_out(&self, call: &str) -> EtcdError {
         EtcdError::NoAnswer {
             endpoint: self.connection.endpoint.to_string(),
             call: call.to_owned(),
@@ -432,5 +427,23 @@ fn member(m: wire::Member) -> ListedMember {
         peer_urls: m.peer_urls,
         client_urls: m.client_urls,
         is_learner: m.is_learner,
+    }
+}
+
+/// A snapshot on its way. The last 32 bytes of the stream are the sha256 of all bytes before them
+/// (etcd server/etcdserver/api/v3rpc/maintenance.go, Snapshot).
+pub struct SnapshotStream {
+    client: EtcdClient,
+    stream: tonic::Streaming<wire::SnapshotResponse>,
+}
+
+impl SnapshotStream {
+    /// The next bytes and how many bytes follow them; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<(Vec<u8>, u64)>, EtcdError> {
+        let message = timeout(self.client.call_timeout, self.stream.message())
+            .await
+            .map_err(|_| self.client.timed_out("snapshot"))?
+            .map_err(|status| self.client.failed("snapshot", &status))?;
+        Ok(message.map(|m| (m.blob, m.remaining_bytes)))
     }
 }

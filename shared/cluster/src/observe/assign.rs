@@ -8,7 +8,7 @@ use diagnosis::model::{
 };
 
 use super::Asked;
-use super::owners::{Listed, client_endpoints, owners};
+use super::owners::{Listed, client_endpoints, is_unspecific, owners, peer_endpoints};
 use super::reference_list::ReferenceList;
 use crate::etcd::Endpoint;
 
@@ -246,23 +246,6 @@ pub fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
         }
     }
     all
-}
-
-/// A member's peer URLs as endpoints.
-pub fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
-    member
-        .peer_urls
-        .iter()
-        .filter_map(|url| Endpoint::parse(url, true).ok())
-        .collect()
-}
-
-/// A loopback or wildcard address, which every machine has.
-pub fn is_unspecific(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 fn speaks_at(own: &[Endpoint], endpoint: &Endpoint) -> bool {

@@ -15,7 +15,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::assign::{PeerTls, assign, own_endpoints, peer_endpoints};
+use super::assign::{PeerTls, assign, own_endpoints};
+use super::owners::peer_endpoints;
 use super::second_look::{self, Doubt};
 use super::{Asked, Asker, Reached, SampleCache, neighbours, reference_list};
 use crate::access::{Access, Arrival, endpoints_of};

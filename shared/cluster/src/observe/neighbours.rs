@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use diagnosis::model::{ListedMember, ProcessObservation};
 
 use super::Asked;
-use super::assign::is_unspecific;
+use super::owners::is_unspecific;
 use crate::etcd::Endpoint;
 
 /// etcd's usual client port.

@@ -7,7 +7,6 @@ use std::cmp::Reverse;
 
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 
-use super::assign::{is_unspecific, peer_endpoints};
 use crate::etcd::Endpoint;
 
 /// A member of the list with what else is known of it.
@@ -144,6 +143,23 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .flat_map(|urls| urls.split(','))
         .filter_map(|url| Endpoint::parse(url, true).ok())
         .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .collect()
+}
+
+/// A loopback or wildcard address, which every machine has.
+pub fn is_unspecific(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+/// A member's peer URLs as endpoints.
+pub fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
+    member
+        .peer_urls
+        .iter()
+        .filter_map(|url| Endpoint::parse(url, true).ok())
         .collect()
 }
 

@@ -11,7 +11,7 @@ pub use candidate::{Candidate, Database, Log, LogPosition, Presence, Role};
 pub use decision::{BaseData, Evidence, Loss, Source, Uncertainty};
 
 use crate::model::{Observation, ProcessObservation};
-use crate::rules::Commands;
+use crate::commands::Commands;
 use crate::view::followed_leader;
 
 /// The bump that etcd's documentation suggests: a week at 1500 writes a second.

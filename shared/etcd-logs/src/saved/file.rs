@@ -8,7 +8,7 @@ use super::export::{Entry, Table, journal_field, starts_journal_entry};
 use super::input::{clean, read_blocks};
 use super::json_export::JsonExport;
 use super::layout::{Layout, continues, next_record, unframed, width};
-use super::members::{Stretch, join_by_member};
+use super::stretch::{Stretch, join_by_member};
 use super::timeline::Timeline;
 use crate::catalogue::{Catalogue, Searched};
 use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};

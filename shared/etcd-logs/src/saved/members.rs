@@ -1,96 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which stretches of which files belong to the same member.
+//! Diagnoses each member in a set of saved logs.
 
 use std::cmp::Reverse;
 use std::io::Read;
 
-use jiff::Timestamp;
 use serde::Serialize;
 
 use super::file::read_file;
 use crate::catalogue::Catalogue;
 use crate::diagnosis::LogDiagnosis;
-use crate::error::{LogError, MAX_MEMBERS};
+use crate::error::LogError;
 use crate::line::shown;
 use crate::scan::{Scan, Scanner};
-use crate::wrapper::log_stem;
-
-/// Concurrent goroutines can write their lines this far out of order.
-pub(super) const JITTER_SECONDS: i64 = 2;
-
-/// Scanned lines of one member, in time order.
-pub(super) struct Stretch<'c> {
-    pub(super) label: String,
-    /// Empty while its file is being read.
-    pub(super) files: Vec<String>,
-    pub(super) scanner: Scanner<'c>,
-}
-
-impl Stretch<'_> {
-    /// Whether `later` starts before this stretch ends.
-    pub(super) fn overlaps(&self, later: &Self) -> bool {
-        let times = self
-            .scanner
-            .stats
-            .last_time
-            .zip(later.scanner.stats.first_time);
-        times.is_some_and(|(end, start)| start.as_second() + JITTER_SECONDS < end.as_second())
-    }
-
-    /// When in doubt the answer is no, because joining would let one member's recovery hide another
-    /// member's crash.
-    pub(super) fn is_same_member(&self, later: &Self) -> bool {
-        let equal = |a: Option<&str>, b: Option<&str>| a.zip(b).map(|(a, b)| a == b);
-        let name = equal(self.name(), later.name());
-        let id = equal(self.scanner.member_id(), later.scanner.member_id());
-        let same_log = self.files.last().map(|file| log_stem(file))
-            == later.files.last().map(|file| log_stem(file));
-        let ran_together = id == Some(false) && self.overlaps(later);
-        if !self.label.is_empty() && !later.label.is_empty() {
-            let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
-            return self.label == later.label
-                && (same_log || !ran_together && name.unwrap_or(!is_generic));
-        }
-        !ran_together
-            && name
-                .or(id)
-                .unwrap_or(same_log && self.label == later.label && !self.overlaps(later))
-    }
-
-    fn name(&self) -> Option<&str> {
-        self.scanner
-            .identity
-            .name
-            .as_deref()
-            .filter(|name| *name != "default")
-    }
-}
-
-/// Joins the stretches of each member in time order.
-pub(super) fn join_by_member(
-    mut stretches: Vec<Stretch<'_>>,
-) -> Result<Vec<Stretch<'_>>, LogError> {
-    // A crash without any time is assumed to be current.
-    stretches
-        .sort_by_cached_key(|stretch| stretch.scanner.stats.last_time.unwrap_or(Timestamp::MAX));
-    let mut members: Vec<Stretch<'_>> = Vec::new();
-    for stretch in stretches {
-        if let Some(member) = members
-            .iter_mut()
-            .rfind(|member| member.is_same_member(&stretch))
-        {
-            member.scanner.append(stretch.scanner);
-            member.files.extend(stretch.files);
-            member.files.dedup();
-        } else if members.len() == MAX_MEMBERS {
-            return Err(LogError::TooManyMembers);
-        } else {
-            members.push(stretch);
-        }
-    }
-    Ok(members)
-}
+use super::stretch::{Stretch, join_by_member};
 
 /// The diagnosis of one member in a set of saved logs.
 #[derive(Clone, Debug, Serialize)]

@@ -12,6 +12,7 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
+mod stretch;
 mod timeline;
 
 pub use members::{MemberLog, SavedLogs};

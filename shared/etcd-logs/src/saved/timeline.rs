@@ -7,7 +7,7 @@
 
 use std::cmp::Ordering;
 
-use super::members::{JITTER_SECONDS, Stretch, join_by_member};
+use super::stretch::{JITTER_SECONDS, Stretch, join_by_member};
 use crate::catalogue::Searched;
 use crate::error::{LogError, MAX_MEMBERS};
 use crate::line::Format;

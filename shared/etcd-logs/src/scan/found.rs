@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::matches::{PEER_FIELDS, captured, find};
-use super::scanner::{Line, Scanner};
+use super::scanner::Scanner;
 use super::tally::Tally;
-use super::types::{Evidence, PanicSeen, Terminal};
+use super::types::{Found, Line, Evidence, PanicSeen, Terminal};
 use crate::catalogue::{Searched, Severity, Signature};
 use crate::format::Record;
 use crate::line::{Format, Level, shown};
@@ -14,13 +14,6 @@ use crate::line::{Format, Level, shown};
 const DEADLY_RANK: u8 = 20;
 /// Crashes kept of a life.
 const PANICS: usize = 4;
-
-/// A signature found in a line.
-pub(super) struct Found {
-    signature: usize,
-    text: usize,
-    wrapper: bool,
-}
 
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.

@@ -175,3 +175,12 @@ impl Life {
         }
     }
 }
+
+impl Tallies {
+    pub(super) fn absorb_life(&mut self, life: Option<Life>) {
+        if let Some(life) = life {
+            self.absorb(life.over);
+            self.absorb(life.now);
+        }
+    }
+}

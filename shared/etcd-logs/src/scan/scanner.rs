@@ -2,10 +2,9 @@
 
 use jiff::Timestamp;
 
-use super::found::Found;
 use super::life::Life;
 use super::tally::Tallies;
-use super::types::{Identity, LogStats, Scan};
+use super::types::{Found, Line, Identity, LogStats, Scan};
 use crate::catalogue::{Catalogue, Searched, Severity};
 use crate::error::LogError;
 use crate::format::{Record, is_source_location};
@@ -62,16 +61,6 @@ impl Catalogue {
             _ => Ok(scanner.finish()),
         }
     }
-}
-
-/// A line without its wrappers.
-pub(crate) struct Line<'l> {
-    /// Its number in the file.
-    pub(crate) number: u64,
-    pub(crate) text: &'l str,
-    pub(crate) meta: &'l Meta,
-    /// The texts whose literals occur in it.
-    pub(crate) candidates: &'l [Searched],
 }
 
 /// How a line shows that another member wrote it.

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jiff::Timestamp;
 
-use super::life::Life;
 use super::matches::captured;
-use super::scanner::Line;
-use super::types::{Evidence, Hit};
+use super::types::{Line, Evidence, Hit};
 use crate::catalogue::Catalogue;
 use crate::format::{Head, Record};
 use crate::line::{prefix, shown};
@@ -180,13 +178,6 @@ impl Tallies {
     pub(super) fn absorb(&mut self, later: Self) {
         for (signature, tally) in later.0 {
             self.merge(signature, tally);
-        }
-    }
-
-    pub(super) fn absorb_life(&mut self, life: Option<Life>) {
-        if let Some(life) = life {
-            self.absorb(life.over);
-            self.absorb(life.now);
         }
     }
 

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::catalogue::Searched;
+use crate::wrapper::Meta;
 use crate::line::{Format, Wrapper, shown};
 
 /// A line as proof.
@@ -167,4 +169,21 @@ pub struct Scan {
     pub restarting: bool,
     /// Figures about the whole log.
     pub stats: LogStats,
+}
+
+/// A line without its wrappers.
+pub(crate) struct Line<'l> {
+    /// Its number in the file.
+    pub(crate) number: u64,
+    pub(crate) text: &'l str,
+    pub(crate) meta: &'l Meta,
+    /// The texts whose literals occur in it.
+    pub(crate) candidates: &'l [Searched],
+}
+
+/// A signature found in a line.
+pub(super) struct Found {
+    pub(super) signature: usize,
+    pub(super) text: usize,
+    pub(super) wrapper: bool,
 }

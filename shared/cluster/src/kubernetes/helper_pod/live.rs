@@ -2,28 +2,20 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::future::join_all;
-
-use super::HelperPodError;
-use super::removal::{GONE, SILENT, remove_within};
 use crate::kubernetes::KubeTarget;
-
-/// How long the API server may take to make a pod that it was asked for.
-const MADE: Duration = Duration::from_secs(2);
 
 /// What is to be removed when the program ends, whatever way it ends.
 #[derive(Clone)]
-struct Live {
-    target: Arc<KubeTarget>,
-    namespace: String,
-    name: String,
-    node: String,
+pub(super) struct Live {
+    pub target: Arc<KubeTarget>,
+    pub namespace: String,
+    pub name: String,
+    pub node: String,
     /// Whether the API server has answered: else it may be about to make it.
-    answered: bool,
+    pub answered: bool,
     /// Whether its kubelet could not be reached.
-    silent: bool,
+    pub silent: bool,
 }
 
 thread_local! {
@@ -85,21 +77,7 @@ pub(super) fn forget(namespace: &str, name: &str) {
     });
 }
 
-/// Removes every helper pod that this program made and that still is there, and their ConfigMaps.
-/// To be called once at the end. Returns what could not be removed: object and reason.
-pub async fn remove_all() -> Vec<(String, HelperPodError)> {
-    let live = LIVE.take();
-    if live.iter().any(|one| !one.answered) {
-        // Stopped while it was asked for: not there yet is not the same as never made.
-        tokio::time::sleep(MADE).await;
-    }
-    // All at once: none runs on while another's kubelet takes its time.
-    let ends = live.iter().map(async |one| {
-        let patience = if one.silent { SILENT } else { GONE };
-        let (namespace, name) = (&one.namespace, &one.name);
-        let removed = remove_within(patience, &one.target, namespace, name, &one.node).await;
-        let error = removed.err()?;
-        Some((format!("pod {}/{}", one.namespace, one.name), error))
-    });
-    join_all(ends).await.into_iter().flatten().collect()
+/// Empties the list and returns its entries.
+pub(super) fn take() -> Vec<Live> {
+    LIVE.take()
 }

@@ -13,9 +13,8 @@ mod removal;
 mod streams;
 
 pub use error::HelperPodError;
-pub use live::remove_all;
 pub use manifest::{HelperPodSpec, PROGRAM, config_map, pod as manifest, safe_name};
 pub use patience::patiently;
 pub use pod::HelperPod;
-pub use removal::{remove_ended, remove_of_run};
+pub use removal::{remove_all, remove_ended, remove_of_run};
 pub use streams::HelperStreams;

@@ -10,7 +10,7 @@ use node_helper::Outcome;
 use serde_json::Value;
 
 use super::patience::{PATIENCE, PAUSE, patiently};
-use super::removal::remove;
+use super::removal::{get, is_unseen, remove};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, live, manifest};
 use crate::kubernetes::pods::{ExecOutput, Execution, exec, log_tail, pod_events};
 use crate::kubernetes::{KubeError, KubeTarget};
@@ -400,16 +400,6 @@ fn lines_of(output: &ExecOutput, node: &str) -> Result<Vec<Outcome>, HelperPodEr
     Ok(lines)
 }
 
-pub(super) async fn get(
-    target: &Arc<KubeTarget>,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Pod>, HelperPodError> {
-    let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let found = patiently(target, "the helper pod", || pods.get_opt(name)).await;
-    found.map_err(|error| HelperPodError::of_request(error, "get", "pods", namespace, ""))
-}
-
 /// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
 /// plugin/pkg/admission/alwayspullimages/admission.go).
 fn pulls(pod: &Pod) -> bool {
@@ -436,12 +426,6 @@ fn object<T: serde::de::DeserializeOwned>(
         what: "the helper pod".to_owned(),
         why: error.to_string(),
     })
-}
-
-/// Whether the kubelet has not taken notice of it yet.
-pub(super) fn is_unseen(pod: &Pod) -> bool {
-    let status = pod.status.as_ref();
-    status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())
 }
 
 fn is_running(pod: &Pod) -> bool {

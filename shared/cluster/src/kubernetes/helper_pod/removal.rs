@@ -5,21 +5,24 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::Api;
+use futures_util::future::join_all;
 use kube::api::{DeleteParams, ListParams, Preconditions};
 
 use super::patience::{PAUSE, patiently};
-use super::pod::{get, is_unseen};
 use super::{HelperPodError, live, manifest};
 use crate::kubernetes::{KubeError, KubeTarget};
 
 /// How long a container may take to end: a kubelet that starts and ends many pods at once works them
 /// off one after the other.
-pub(super) const GONE: Duration = Duration::from_secs(120);
+const GONE: Duration = Duration::from_secs(120);
+
+/// How long the API server may take to make a pod that it was asked for.
+const MADE: Duration = Duration::from_secs(2);
 
 const WHAT: &str = "the helper pod";
 
 /// How long it is waited for where the kubelet could not be reached before.
-pub(super) const SILENT: Duration = Duration::from_secs(5);
+const SILENT: Duration = Duration::from_secs(5);
 
 /// Removes pod and ConfigMap of a name; done when its container has ended.
 pub(super) async fn remove(
@@ -32,7 +35,7 @@ pub(super) async fn remove(
 }
 
 /// The same, with less patience.
-pub(super) async fn remove_within(
+async fn remove_within(
     patience: Duration,
     target: &Arc<KubeTarget>,
     namespace: &str,
@@ -181,6 +184,41 @@ fn ignore_missing<T>(result: Result<T, KubeError>) -> Result<(), KubeError> {
         Ok(_) | Err(KubeError::Answered { code: 404, .. }) => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+pub(super) async fn get(
+    target: &Arc<KubeTarget>,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Pod>, HelperPodError> {
+    let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
+    let found = patiently(target, WHAT, || pods.get_opt(name)).await;
+    found.map_err(|error| HelperPodError::of_request(error, "get", "pods", namespace, ""))
+}
+
+/// Whether the kubelet has not taken notice of it yet.
+pub(super) fn is_unseen(pod: &Pod) -> bool {
+    let status = pod.status.as_ref();
+    status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())
+}
+
+/// Removes every helper pod that this program made and that still is there, and their ConfigMaps.
+/// To be called once at the end. Returns what could not be removed: object and reason.
+pub async fn remove_all() -> Vec<(String, HelperPodError)> {
+    let live = live::take();
+    if live.iter().any(|one| !one.answered) {
+        // Stopped while it was asked for: not there yet is not the same as never made.
+        tokio::time::sleep(MADE).await;
+    }
+    // All at once: none runs on while another's kubelet takes its time.
+    let ends = live.iter().map(async |one| {
+        let patience = if one.silent { SILENT } else { GONE };
+        let (namespace, name) = (&one.namespace, &one.name);
+        let removed = remove_within(patience, &one.target, namespace, name, &one.node).await;
+        let error = removed.err()?;
+        Some((format!("pod {}/{}", one.namespace, one.name), error))
+    });
+    join_all(ends).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What the single check, `--watch`, `--upgrade-to` and `--all-contexts` share.
+
+use base::error::ShownError;
+use cli::output::Printer;
+use cluster::access::{Settings, TopologyCache, open};
+use cluster::kubernetes::helper_pod::remove_all;
+use cluster::observe::{ObserveOptions, SampleCache, observe};
+use cluster::postmortem::{PostmortemOptions, add_evidence};
+use diagnosis::model::{Assessment, Verdict};
+use diagnosis::rules::assess;
+use health_report::ReportOptions;
+
+use super::check_args::{CheckArgs, FailOn};
+use crate::exit;
+
+/// One round: access, observation, findings.
+pub async fn once(
+    args: &CheckArgs,
+    settings: Settings,
+    hash: bool,
+) -> Result<Assessment, ShownError> {
+    let access = open(settings).await?;
+    let nodes = access.settings.nodes.clone();
+    let keys = access.cache_keys.clone();
+    let options = ObserveOptions {
+        without_hash: !hash,
+        sample: args.sample,
+        samples: SampleCache::in_home(),
+        only_known: false,
+    };
+    let observation = observe(access, &options).await?;
+    // Only what a quorum confirmed is worth remembering, and not in the place of a cluster that was larger.
+    if observation.has_current_list()
+        && observation.access.seen_before().is_none()
+        && let Some(cache) = TopologyCache::in_home()
+    {
+        // A cache that cannot be written spoils nothing now.
+        let _ = cache.save(&observation, &keys);
+    }
+    let mut assessment = assess(observation);
+    // Not at each round of a watch: whole files are read.
+    if hash {
+        let options = PostmortemOptions {
+            copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
+            docker_context: args.access.docker.docker_context.clone(),
+            nodes,
+        };
+        add_evidence(&mut assessment, &options).await;
+    }
+    Ok(assessment)
+}
+
+/// A runtime on the current thread.
+pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
+}
+
+/// Removes the helper pods that the current thread created.
+pub async fn remove_helper_pods(printer: Printer) {
+    for (object, error) in remove_all().await {
+        printer.warning(&format!("{object} could not be removed: {error}"));
+    }
+}
+
+/// How to print.
+pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
+    ReportOptions {
+        format: args.output,
+        no_headers: args.no_headers,
+        columns: printer.stdout_columns(),
+        plain: printer.is_plain(),
+        all_evidence: args.read_db.is_some(),
+    }
+}
+
+/// The exit code of a verdict, with the bar where `--fail-on` puts it. "Could not tell" is never
+/// taken for healthy.
+pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
+    let bar = match fail_on {
+        FailOn::Warning => exit::WARNING,
+        FailOn::Degraded => exit::DEGRADED,
+        FailOn::QuorumLost => exit::QUORUM_LOST,
+    };
+    let code = exit::of_verdict(verdict);
+    if verdict != Verdict::Unknown && code < bar {
+        exit::HEALTHY
+    } else {
+        code
+    }
+}
