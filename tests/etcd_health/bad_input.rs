@@ -312,7 +312,12 @@ fn a_managed_cluster_shows_no_etcd() {
         "node-role.kubernetes.io/etcd=true",
         "node-role.kubernetes.io/controlplane=true",
     ]);
-    complains(&answer, 1, "no etcd was found through the Kubernetes API", "--endpoints");
+    complains(
+        &answer,
+        1,
+        "no etcd was found through the Kubernetes API",
+        "--endpoints",
+    );
     assert!(answer.stderr.contains("managed"), "{answer:?}");
 }
 

@@ -16,7 +16,7 @@ impl Releases {
     }
 
     /// The next release outside the set, if `version` is in it.
-    pub fn fixed_in(self, version: Version) -> Option<Version> {
+    pub(crate) fn fixed_in(self, version: Version) -> Option<Version> {
         let range = self.0.iter().find(|range| range.contains(&version))?;
         Some(range.end)
     }
@@ -27,26 +27,28 @@ const fn v3(minor: u32, patch: u32) -> Version {
 }
 
 /// No longer maintained. The last 3.4 release was 3.4.45 in June 2026.
-pub const END_OF_LIFE: Releases = Releases(&[Version::new(0, 0, 0)..v3(5, 0)]);
+pub(crate) const END_OF_LIFE: Releases = Releases(&[Version::new(0, 0, 0)..v3(5, 0)]);
 /// A member that is killed under load can lose or repeat writes (etcd#13766).
-pub const INCONSISTENT_AFTER_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 3)]);
+pub(crate) const INCONSISTENT_AFTER_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 3)]);
 /// A crash during defragmentation can leave a member at a different revision.
-pub const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);
+pub(crate) const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);
 /// Defragmenting a member while it receives a snapshot can corrupt its data.
-pub const DEFRAG_RACES_SNAPSHOT: Releases = Releases(&[v3(5, 0)..v3(5, 23), v3(6, 0)..v3(6, 5)]);
+pub(crate) const DEFRAG_RACES_SNAPSHOT: Releases =
+    Releases(&[v3(5, 0)..v3(5, 23), v3(6, 0)..v3(6, 5)]);
 /// Panics at the next restart after any member was removed (etcd#13196).
-pub const PANICS_AFTER_REMOVAL: Releases = Releases(&[v3(5, 0)..v3(5, 1)]);
+pub(crate) const PANICS_AFTER_REMOVAL: Releases = Releases(&[v3(5, 0)..v3(5, 1)]);
 /// Can panic at the next restart after a former learner was removed (etcd#20340).
-pub const PANICS_AFTER_LEARNER_REMOVAL: Releases = Releases(&[v3(6, 0)..v3(6, 4)]);
+pub(crate) const PANICS_AFTER_LEARNER_REMOVAL: Releases = Releases(&[v3(6, 0)..v3(6, 4)]);
 /// Learners do not exist (before 3.4), their promotion may not be stored on every member
 /// (etcd#19557, #20793, #20967), or it is replayed incorrectly (etcd#20340).
-pub const UNSAFE_LEARNERS: Releases =
+pub(crate) const UNSAFE_LEARNERS: Releases =
     Releases(&[v3(0, 0)..v3(4, 0), v3(5, 0)..v3(5, 26), v3(6, 0)..v3(6, 4)]);
 /// Adds a member only while every voter is connected. Later releases need only a quorum of the
 /// enlarged cluster (etcd#21667, #21669).
-pub const ADD_NEEDS_ALL_VOTERS: Releases = Releases(&[v3(0, 0)..v3(5, 30), v3(6, 0)..v3(6, 11)]);
+pub(crate) const ADD_NEEDS_ALL_VOTERS: Releases =
+    Releases(&[v3(0, 0)..v3(5, 30), v3(6, 0)..v3(6, 11)]);
 /// etcdctl accepts `ETCDCTL_API=3`, which it needs before 3.4. Later releases warn about it.
-pub const ETCDCTL_API_VARIABLE: Releases = Releases(&[v3(0, 0)..v3(6, 0)]);
+pub(crate) const ETCDCTL_API_VARIABLE: Releases = Releases(&[v3(0, 0)..v3(6, 0)]);
 
 /// The release that every member must run before a member of the next minor version joins.
 const UPGRADE_MINIMUMS: &[Version] = &[v3(5, 32), v3(6, 11)];

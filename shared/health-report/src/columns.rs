@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 const UNKNOWN: &str = "<unknown>";
 
 /// Headers of the narrow table.
-pub const NARROW: &[&str] = &[
+pub(crate) const NARROW: &[&str] = &[
     "MEMBER",
     "STATUS",
     "ROLE",
@@ -22,10 +22,10 @@ pub const NARROW: &[&str] = &[
 ];
 
 /// What a narrow terminal can do without, the first before the next.
-pub const SPARE: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
+pub(crate) const SPARE: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
 
 /// What `-o wide` adds.
-pub const WIDE: &[&str] = &[
+pub(crate) const WIDE: &[&str] = &[
     "ID", "TERM", "APPLIED", "REVISION", "IN USE", "HASHKV", "READ", "NODE", "PROCESS", "RESTARTS",
 ];
 
@@ -61,7 +61,11 @@ fn narrow(seen: &MemberObservation, judged: &MemberAssessment, now: Timestamp) -
 }
 
 /// The status in a word or two, readable without colour.
-pub fn status_word(seen: &MemberObservation, judged: &MemberAssessment, now: Timestamp) -> String {
+pub(crate) fn status_word(
+    seen: &MemberObservation,
+    judged: &MemberAssessment,
+    now: Timestamp,
+) -> String {
     let state = seen
         .process
         .as_ref()

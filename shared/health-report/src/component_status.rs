@@ -7,7 +7,7 @@ use super::table::table;
 
 /// `kubectl get componentstatus`, which Kubernetes has deprecated and which numbers the members by
 /// their place in a flag (kubernetes pkg/registry/core/componentstatus): here under their names.
-pub fn component_status_table(assessment: &Assessment, headers: bool) -> String {
+pub(crate) fn component_status_table(assessment: &Assessment, headers: bool) -> String {
     let names: &[&str] = &["NAME", "STATUS", "MESSAGE", "ERROR"];
     let rows: Vec<Vec<String>> = assessment
         .members
@@ -31,7 +31,7 @@ pub fn component_status_table(assessment: &Assessment, headers: bool) -> String 
 }
 
 /// The same as `-o json` of kubectl prints it.
-pub fn component_status_list(assessment: &Assessment) -> Value {
+pub(crate) fn component_status_list(assessment: &Assessment) -> Value {
     let items: Vec<Value> = assessment
         .members
         .iter()

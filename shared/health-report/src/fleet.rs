@@ -5,17 +5,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use base::error::ShownError;
 use cli::invocation::in_own_words;
-use cli::output::Style;
-use diagnosis::model::{Assessment, Severity, Verdict};
+use diagnosis::model::{Assessment, Verdict};
 use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::context::{ContextReport, VERDICTS};
 use crate::json::pretty_json;
 use crate::table::table;
-use crate::text::verdict_style;
 use crate::wrap::{Room, one_line};
 use crate::{OutputFormat, ReportOptions, metrics};
 

@@ -11,7 +11,7 @@ pub fn pretty_json<T: serde::Serialize>(value: &T) -> String {
 
 /// The whole assessment as JSON (docs/reference/json.md); the logs' lines are left out, the evidence has
 /// those that matter. Of the processes' settings the passwords are left out.
-pub fn to_json(assessment: &Assessment) -> Value {
+pub(crate) fn to_json(assessment: &Assessment) -> Value {
     // Only maps with non-text keys cannot be written, and there are none.
     serde_json::to_value(redacted(assessment.clone())).unwrap_or(Value::Null)
 }

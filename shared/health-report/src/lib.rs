@@ -18,6 +18,6 @@ mod wrap;
 pub use context::{ContextReport, Outcome};
 pub use fleet::FleetReport;
 pub use format::render;
-pub use options::{OutputFormat, ReportOptions};
 pub use json::pretty_json;
+pub use options::{OutputFormat, ReportOptions};
 pub use table::table;

@@ -79,7 +79,11 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     let report = report?;
     if let Some(target) = args.upgrade_to {
         let report = upgrade::files(&args.path, args.wal_dir.as_deref(), &report, target);
-return Ok(upgrade::print(&report, args.output == DbFormat::Json, printer));
+        return Ok(upgrade::print(
+            &report,
+            args.output == DbFormat::Json,
+            printer,
+        ));
     }
     match args.output {
         DbFormat::Text => printer.text(&render(&report)),

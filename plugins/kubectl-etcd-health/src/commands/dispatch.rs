@@ -34,8 +34,8 @@ pub fn run(
         Some(Command::Logs(args)) => logs::cmd_logs(&args, printer),
         Some(Command::Db(args)) => db::cmd_db(&args, printer),
         Some(Command::Explain(args)) => explain::cmd_explain(&args, printer),
-        Some(Command::Completion(command)) => command
-            .run(binary, binary, printer)
-            .map(|()| exit::HEALTHY),
+        Some(Command::Completion(command)) => {
+            command.run(binary, binary, printer).map(|()| exit::HEALTHY)
+        }
     }
 }

@@ -18,8 +18,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use wildmatch::WildMatch;
 
-use super::check_args::CheckArgs;
 use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
+use super::check_args::CheckArgs;
 use crate::exit;
 
 /// How long a cancelled check may take to remove its helper pod and end its child processes.

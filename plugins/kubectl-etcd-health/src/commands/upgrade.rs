@@ -15,8 +15,8 @@ use diagnosis::upgrade::{
 };
 use health_report::OutputFormat;
 
+use super::assess::once;
 use super::check_args::CheckArgs;
-use super::assess::{once};
 use crate::exit;
 
 /// Checks the running cluster.
@@ -39,7 +39,12 @@ pub async fn cluster(
 }
 
 /// Checks the files that `db` has inspected.
-pub fn files(path: &Path, wal_dir: Option<&Path>, files: &FilesReport, target: UpgradeTarget) -> UpgradeReport {
+pub fn files(
+    path: &Path,
+    wal_dir: Option<&Path>,
+    files: &FilesReport,
+    target: UpgradeTarget,
+) -> UpgradeReport {
     let state = files
         .database
         .as_ref()

@@ -9,8 +9,8 @@ use cli::system::stopped;
 use diagnosis::model::Assessment;
 use health_report::{OutputFormat, render};
 
-use super::check_args::CheckArgs;
 use super::assess::{exit_code, once, report_options};
+use super::check_args::CheckArgs;
 use crate::exit;
 
 /// Repeats the check until Ctrl-C; the exit code is that of the last round.

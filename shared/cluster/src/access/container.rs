@@ -44,7 +44,7 @@ pub fn may_be_etcd(listed: &Value) -> bool {
 }
 
 /// Whether a command line runs one of etcd's two subcommands, neither of which is a member.
-pub fn is_proxy(command: &str) -> bool {
+pub(crate) fn is_proxy(command: &str) -> bool {
     let words: Vec<&str> = command.split_whitespace().collect();
     words
         .windows(2)
@@ -81,7 +81,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
 }
 
 /// One variable of a container's environment.
-pub fn environment_value(inspect: &Value, name: &str) -> Option<String> {
+pub(crate) fn environment_value(inspect: &Value, name: &str) -> Option<String> {
     let list = inspect["Config"]["Env"].as_array()?;
     list.iter().filter_map(Value::as_str).find_map(|pair| {
         pair.strip_prefix(name)?

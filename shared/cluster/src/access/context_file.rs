@@ -114,7 +114,7 @@ impl ContextFile {
     }
 
     /// Loads a file; `None` where it does not exist.
-    pub fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
+    pub(crate) fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),

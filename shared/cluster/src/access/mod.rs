@@ -33,7 +33,7 @@ pub use duration::parse_duration;
 pub use environment::Environment;
 pub use found::{Access, Arrival, Earlier};
 pub use nodes::{DiscoveredNode, DiscoveredNodes};
-pub use one_cluster::of_one_cluster;
+pub(crate) use one_cluster::of_one_cluster;
 pub use open::{open, settings};
 pub use password::with_password;
 pub use settings::{Login, Origin, Settings, follows_context};

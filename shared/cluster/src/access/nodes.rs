@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use base::error::ShownError;
 use async_trait::async_trait;
+use base::error::ShownError;
 
 use super::source::machine::Installation;
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};

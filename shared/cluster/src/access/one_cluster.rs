@@ -11,7 +11,7 @@ use crate::etcd::Endpoint;
 /// Kubernetes' events may be kept in a second etcd on the same nodes (kubespray: client port 2381),
 /// and it may be well where the first one is not. `ports` are the client ports of the cluster that is
 /// meant, where they are known; else it is the one that is not for events, with the lowest port.
-pub fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
+pub(crate) fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let rank = |config: &EtcdConfig| {
         let own = client_ports(config);
         let is_meant = own.iter().any(|port| ports.contains(port));
@@ -29,7 +29,7 @@ pub fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
 }
 
 /// Whether two servers of one host can be of the same cluster, as far as their settings tell.
-pub fn may_be_one_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
+pub(crate) fn may_be_one_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
     // A stranger that has opened the member's own files must not be lost sight of either.
     let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
     if is_shared("name") || is_shared("data-dir") {

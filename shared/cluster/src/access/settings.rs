@@ -206,13 +206,13 @@ impl Settings {
     }
 
     /// Whether engines are named by a pattern, which stands for the nodes of the context.
-    pub fn names_nodes_engines(&self) -> bool {
+    pub(crate) fn names_nodes_engines(&self) -> bool {
         self.docker_hosts.iter().any(DockerHostArg::is_pattern)
     }
 
     /// Whether it is the kubeconfig's context that leads to etcd on this way. What is named by its
     /// endpoints or engines may be of another cluster than the context beside it.
-    pub fn led_by_context(&self, via: Via) -> bool {
+    pub(crate) fn led_by_context(&self, via: Via) -> bool {
         match via {
             Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
             Via::Docker => self.docker_origin == Origin::ContextFile || self.names_nodes_engines(),

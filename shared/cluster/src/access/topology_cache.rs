@@ -45,7 +45,7 @@ impl Topology {
     }
 
     /// Name and address of the nodes; where no API server told them, of the members.
-    pub fn node_addresses(&self) -> Vec<(String, String)> {
+    pub(crate) fn node_addresses(&self) -> Vec<(String, String)> {
         if !self.nodes.is_empty() {
             return self.nodes.clone();
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 /// ContainerState.CONTAINER_RUNNING.
-pub const RUNNING: i32 = 1;
+pub(crate) const RUNNING: i32 = 1;
 
 /// ListContainersRequest.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -344,7 +344,10 @@ impl EtcdClient {
                 .server_streaming(request, path, codec)
                 .await
                 .map_err(|status| self.failed(call, &status))?;
-            Ok(SnapshotStream { client: self.clone(), stream: answer.into_inner() })
+            Ok(SnapshotStream {
+                client: self.clone(),
+                stream: answer.into_inner(),
+            })
         };
         timeout(self.call_timeout, work)
             .await

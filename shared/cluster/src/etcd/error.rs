@@ -190,7 +190,7 @@ impl EtcdError {
     }
 
     /// From a failed TLS handshake or a TLS alert that came later.
-    pub fn from_tls(endpoint: &str, error: &rustls::Error) -> Self {
+    pub(crate) fn from_tls(endpoint: &str, error: &rustls::Error) -> Self {
         let endpoint = endpoint.to_owned();
         match error {
             rustls::Error::InvalidCertificate(certificate) => {
@@ -223,7 +223,7 @@ impl EtcdError {
     }
 
     /// From an I/O error that may hold a TLS error.
-    pub fn from_stream(endpoint: &str, call: &str, error: &std::io::Error) -> Self {
+    pub(crate) fn from_stream(endpoint: &str, call: &str, error: &std::io::Error) -> Self {
         match error
             .get_ref()
             .and_then(|inner| inner.downcast_ref::<rustls::Error>())
@@ -242,7 +242,7 @@ impl EtcdError {
     }
 
     /// From a gRPC status. `fault` is the first error that the connection itself met.
-    pub fn from_status(
+    pub(crate) fn from_status(
         endpoint: &str,
         call: &str,
         status: &tonic::Status,
@@ -365,7 +365,9 @@ fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
 
 fn alert_words(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
-        AlertDescription::CertificateRequired => "it requires a client certificate, but none was sent",
+        AlertDescription::CertificateRequired => {
+            "it requires a client certificate, but none was sent"
+        }
         AlertDescription::BadCertificate => {
             "the client certificate is missing, is signed by another CA, or has the wrong key \
              usage"
@@ -376,7 +378,9 @@ fn alert_words(alert: AlertDescription) -> Option<&'static str> {
             "it does not accept the client certificate"
         }
         AlertDescription::AccessDenied => "access was denied",
-        AlertDescription::HandshakeFailure => "there are no common TLS parameters, or the client certificate is missing",
+        AlertDescription::HandshakeFailure => {
+            "there are no common TLS parameters, or the client certificate is missing"
+        }
         _ => return None,
     })
 }

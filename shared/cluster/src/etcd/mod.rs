@@ -24,5 +24,5 @@ pub use dial::{Connection, Dialer, Stream, StreamFactory};
 pub use endpoint::Endpoint;
 pub use error::EtcdError;
 pub use http::{HttpConnection, HttpPage};
-pub use metrics::parse as parse_metrics;
+pub(crate) use metrics::parse as parse_metrics;
 pub use tls_probe::{TlsProbe, Trust};

@@ -113,7 +113,7 @@ impl KubeLogin {
     ///
     /// # Errors
     /// There are no credentials, or none in time.
-    pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
+    pub(crate) async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
         let server = self.server.clone();
         let no_credentials = |why| KubeError::NoCredentials {
             server: server.clone(),

@@ -105,7 +105,7 @@ impl KubeError {
     pub const MANAGED: &str = "managed";
 
     /// From a failed kubeconfig.
-    pub fn from_kubeconfig(file: &str, error: &KubeconfigError) -> Self {
+    pub(crate) fn from_kubeconfig(file: &str, error: &KubeconfigError) -> Self {
         let why = match error {
             // The parser's own text shows the lines around the fault, hence tokens and keys.
             KubeconfigError::Parse(error) => match error.location() {
@@ -121,7 +121,7 @@ impl KubeError {
     }
 
     /// From a failed request for `what`.
-    pub fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
+    pub(crate) fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
         let server = server.to_owned();
         let what = what.to_owned();
         if let Some(error) = auth_error(error) {
@@ -240,14 +240,14 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
 
 impl KubeError {
     /// Whether the API server is there and turned the request down.
-    pub fn says_no(&self) -> bool {
+    pub(crate) fn says_no(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
             || matches!(self, Self::Managed { .. })
     }
 
     /// Whether it is the answer to a question about readiness that names etcd among the checks that failed
     /// (`[-]etcd failed: reason withheld`; `etcd-readiness` from 1.26).
-    pub fn blames_etcd(&self) -> bool {
+    pub(crate) fn blames_etcd(&self) -> bool {
         matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
     }
 

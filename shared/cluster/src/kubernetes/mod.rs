@@ -20,7 +20,7 @@ pub use config::{KubeLogin, KubeTarget, Selection};
 pub use discovery::{EtcdPod, etcd_pod};
 pub use error::KubeError;
 pub use kubeconfig::{CurrentContext, Fleet, context_names, current_context};
-pub use node_names::etcd_node_names;
+pub(crate) use node_names::etcd_node_names;
 pub use observe::{KubernetesFound, observe};
 pub use pod_text::pod_from_yaml;
 pub use rbac::cluster_roles;

@@ -13,7 +13,7 @@ const ROLES: [&str; 3] = ["etcd", "control-plane", "master"];
 /// The nodes that may run etcd, with their address: those with such a role, else all. For
 /// completion: `None` at any failure, and where the kubeconfig's user would have to be asked (an
 /// exec plugin may open a browser).
-pub async fn etcd_node_names(selection: &Selection) -> Option<Vec<(String, String)>> {
+pub(crate) async fn etcd_node_names(selection: &Selection) -> Option<Vec<(String, String)>> {
     if !asks_nobody(selection) {
         return None;
     }

@@ -150,7 +150,11 @@ impl Asker {
     }
 
     /// The same; `tell` hears once, as soon as etcd itself has answered or will not.
-    pub async fn ask_telling(&self, endpoint: Endpoint, tell: impl FnOnce(Reached)) -> Asked {
+    pub(crate) async fn ask_telling(
+        &self,
+        endpoint: Endpoint,
+        tell: impl FnOnce(Reached),
+    ) -> Asked {
         if let Some(etcdctl) = &self.etcdctl {
             let asked = by_etcdctl(etcdctl.ask(&endpoint).await, endpoint);
             tell(Reached {

@@ -16,7 +16,7 @@ use crate::etcd::Endpoint;
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
 /// Puts answers, processes and nodes to the members of the list. Pure: nothing is asked here.
-pub fn assign(
+pub(crate) fn assign(
     list: &ReferenceList,
     mut asked: Vec<Asked>,
     mut processes: Vec<ProcessObservation>,
@@ -232,7 +232,7 @@ fn usual_port(list: &[ListedMember]) -> u16 {
 
 /// The same for a whole list, without those that several members have where each has one of its own
 /// too: charts let every member also advertise the Service, which leads to any of them.
-pub fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
+pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = usual_port(list);
     let mut all: Vec<Vec<Endpoint>> = list.iter().map(|m| endpoints_of(m, port)).collect();
     let mut members: BTreeMap<String, usize> = BTreeMap::new();

@@ -44,7 +44,7 @@ const PROMPT: Duration = Duration::from_millis(500);
 
 /// The server's clock minus ours in seconds. The header has whole seconds: half of one is added,
 /// so the error is at most half a second plus half the time that the answer took.
-pub fn clock_offset(page: &HttpPage) -> Option<f64> {
+pub(crate) fn clock_offset(page: &HttpPage) -> Option<f64> {
     if page.took > PROMPT {
         return None;
     }

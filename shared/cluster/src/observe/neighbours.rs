@@ -29,7 +29,7 @@ struct Addresses {
 ///
 /// Members of one cluster name each other in their settings and lists; so does one that was started with
 /// a wrong list of its own, by its address at least. Whatever names no address stays.
-pub fn set_apart(
+pub(crate) fn set_apart(
     named: &[Endpoint],
     known: &[ListedMember],
     processes: &mut Vec<ProcessObservation>,

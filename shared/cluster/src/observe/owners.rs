@@ -132,7 +132,7 @@ impl Unclaimed {
 }
 
 /// Where a process says that its clients find it; the loopback says nothing of where.
-pub fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
+pub(crate) fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
     endpoints(process, &["advertise-client-urls", "listen-client-urls"])
 }
 
@@ -147,7 +147,7 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
 }
 
 /// A loopback or wildcard address, which every machine has.
-pub fn is_unspecific(host: &str) -> bool {
+pub(crate) fn is_unspecific(host: &str) -> bool {
     host == "localhost"
         || host
             .parse::<std::net::IpAddr>()
@@ -155,7 +155,7 @@ pub fn is_unspecific(host: &str) -> bool {
 }
 
 /// A member's peer URLs as endpoints.
-pub fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
+pub(crate) fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
     member
         .peer_urls
         .iter()

@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// A read that was on its way to a leader that died is lost, and the next one finds the new leader:
 /// so another is sent where one is late. None is given up before all time is over, for a slow
 /// cluster's late answer is an answer.
-pub async fn first_answer<T, F>(
+pub(crate) async fn first_answer<T, F>(
     total: Duration,
     patience: Duration,
     ask: impl Fn(Duration) -> F,

@@ -162,7 +162,11 @@ fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceL
 ///
 /// Where the first member of a cluster was bootstrapped alone, as kubeadm does, it gets its old ids again:
 /// then its data tell, which are older than those seen before.
-pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) -> Option<String> {
+pub(crate) fn estrangement(
+    list: &ReferenceList,
+    asked: &[Asked],
+    earlier: &Earlier,
+) -> Option<String> {
     let cached = &earlier.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
     let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);

@@ -33,7 +33,7 @@ impl SampleCache {
 
     /// The earlier sample of the same process, if it is of a useful age; then keeps `now` for the
     /// next run. A cache that cannot be read or written is as good as none.
-    pub fn exchange(&self, member: MemberId, now: &MetricSample) -> Option<MetricSample> {
+    pub(crate) fn exchange(&self, member: MemberId, now: &MetricSample) -> Option<MetricSample> {
         let file = self.folder.join(format!("{member}.json"));
         let before: Option<MetricSample> = fs::read_to_string(&file)
             .ok()

@@ -12,7 +12,7 @@ const SINCE: (u32, u32) = (3, 4);
 /// (`maintenanceServer.Status` in etcd's v3rpc/maintenance.go), from what the member holds itself.
 /// The alarm call goes through raft instead: it costs an entry in every member's log, and without
 /// a quorum there is no answer.
-pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
+pub(crate) fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
     let version: Version = status.version.parse().ok()?;
     if (version.major, version.minor) < SINCE {
         return None;

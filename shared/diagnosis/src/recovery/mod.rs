@@ -10,8 +10,8 @@ mod tests;
 pub use candidate::{Candidate, Database, Log, LogPosition, Presence, Role};
 pub use decision::{BaseData, Evidence, Loss, Source, Uncertainty};
 
-use crate::model::{Observation, ProcessObservation};
 use crate::commands::Commands;
+use crate::model::{Observation, ProcessObservation};
 use crate::view::followed_leader;
 
 /// The bump that etcd's documentation suggests: a week at 1500 writes a second.

@@ -13,13 +13,13 @@ pub mod rank {
     /// Stands for itself: a certificate that expires soon does not explain a broken database.
     pub const OWN: u8 = 10;
     /// What anything broken shows from outside, such as a refused port.
-    pub const SYMPTOM: u8 = 20;
+    pub(crate) const SYMPTOM: u8 = 20;
     /// What the process does, such as restarting over and over.
     pub const STATE: u8 = 40;
     /// Why: what the log, the certificate or the identity says.
-    pub const CAUSE: u8 = 70;
+    pub(crate) const CAUSE: u8 = 70;
     /// The one explanation before all others.
-    pub const ROOT: u8 = 95;
+    pub(crate) const ROOT: u8 = 95;
 }
 
 /// What is known of a rule before it looks at anything: the text of `explain`.

@@ -120,7 +120,8 @@ fn unknown(view: &ClusterView<'_>) -> String {
         return "no etcd member was found".to_owned();
     }
     if view.members.iter().any(|m| m.seen.answered()) {
-        return "too few members responded to determine whether the cluster has a quorum".to_owned();
+        return "too few members responded to determine whether the cluster has a quorum"
+            .to_owned();
     }
     let noun = if view.observation.listed().next().is_some() {
         "members"

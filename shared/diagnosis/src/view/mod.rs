@@ -131,7 +131,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether it is certain that there is no quorum. Unreachable members may still have one, unless a
     /// running member reports that it has no leader.
-    pub fn quorum_is_lost(&self) -> bool {
+    pub(crate) fn quorum_is_lost(&self) -> bool {
         let quorum = &self.quorum;
         quorum.voters > 0
             && !self.quorum_holds()
@@ -152,13 +152,13 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Whether a quorum was proven: some voter answered a linearizable read.
-    pub fn quorum_holds(&self) -> bool {
+    pub(crate) fn quorum_holds(&self) -> bool {
         self.quorum.healthy_voters > 0
     }
 
     /// Whether nobody confirms a read, although a majority follows a leader: the cluster answers too
     /// late, and has not lost its quorum.
-    pub fn is_slow(&self) -> bool {
+    pub(crate) fn is_slow(&self) -> bool {
         !self.quorum_holds() && followed_leader(self.observation).is_some()
     }
 }
@@ -209,7 +209,7 @@ impl<'a> MemberView<'a> {
     /// The name that `kubectl etcd-replace node` takes: the member's, its id where another has that
     /// name, too; else the process's, else the node's, else its address (an entry that never started has
     /// no name).
-    pub fn name_to_replace(&self) -> String {
+    pub(crate) fn name_to_replace(&self) -> String {
         let seen = self.seen;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
             return if seen.label == listed.name {
@@ -247,7 +247,7 @@ impl<'a> MemberView<'a> {
     }
 
     /// The first error of the calls of etcd's API: the one that tells what is wrong with the way.
-    pub fn api_error(&self) -> Option<&'a ProbeError> {
+    pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
         self.seen
             .status
             .error()
@@ -270,7 +270,7 @@ impl<'a> MemberView<'a> {
     }
 
     /// Whether nothing of etcd's API answered and the first error is of one of these kinds.
-    pub fn silent_with(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
+    pub(crate) fn silent_with(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
         if self.seen.answered() {
             return None;
         }

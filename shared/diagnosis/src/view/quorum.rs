@@ -22,7 +22,7 @@ pub fn tolerance(healthy_voters: usize, voters: usize) -> i64 {
 /// A voter is healthy only when a linearizable read succeeded, and such a read needs a quorum at
 /// that moment: one healthy voter therefore proves that quorum holds, even where too few voters
 /// can be reached from here to count it. Then the tolerance is 0, not negative.
-pub fn quorum_facts<'a>(
+pub(crate) fn quorum_facts<'a>(
     members: impl Iterator<Item = (&'a MemberObservation, &'a MemberHealth)>,
 ) -> QuorumFacts {
     let mut facts = QuorumFacts::default();

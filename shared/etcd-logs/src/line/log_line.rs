@@ -47,7 +47,7 @@ pub enum Format {
 
 impl Format {
     /// Whether only a program with a logger of etcd's kind writes such lines.
-    pub fn is_structured(self) -> bool {
+    pub(crate) fn is_structured(self) -> bool {
         matches!(
             self,
             Self::Capnslog | Self::GoLog | Self::ZapJson | Self::ZapConsole
@@ -55,7 +55,7 @@ impl Format {
     }
 
     /// Whether zap wrote the line.
-    pub fn is_zap(self) -> bool {
+    pub(crate) fn is_zap(self) -> bool {
         matches!(self, Self::ZapJson | Self::ZapConsole)
     }
 }

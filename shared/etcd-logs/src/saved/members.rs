@@ -8,12 +8,12 @@ use std::io::Read;
 use serde::Serialize;
 
 use super::file::read_file;
+use super::stretch::{Stretch, join_by_member};
 use crate::catalogue::Catalogue;
 use crate::diagnosis::LogDiagnosis;
 use crate::error::LogError;
 use crate::line::shown;
 use crate::scan::{Scan, Scanner};
-use super::stretch::{Stretch, join_by_member};
 
 /// The diagnosis of one member in a set of saved logs.
 #[derive(Clone, Debug, Serialize)]

@@ -2,8 +2,8 @@
 
 use super::life::Life;
 use super::matches::{captured, find};
-use super::types::Line;
 use super::scanner::{OtherMember, Scanner};
+use super::types::Line;
 use crate::catalogue::{EventKind, OverWhen, Searched, version_numbers};
 use crate::format::Record;
 use crate::line::{Format, shown};

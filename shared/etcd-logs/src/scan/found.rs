@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::matches::{PEER_FIELDS, captured, find};
 use super::scanner::Scanner;
 use super::tally::Tally;
-use super::types::{Found, Line, Evidence, PanicSeen, Terminal};
+use super::types::{Evidence, Found, Line, PanicSeen, Terminal};
 use crate::catalogue::{Searched, Severity, Signature};
 use crate::format::Record;
 use crate::line::{Format, Level, shown};

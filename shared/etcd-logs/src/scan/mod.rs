@@ -12,6 +12,6 @@ mod scanner;
 mod tally;
 mod types;
 
-pub(crate) use types::Line;
 pub(crate) use scanner::{OtherMember, Scanner};
+pub(crate) use types::Line;
 pub use types::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal};

@@ -4,12 +4,12 @@ use jiff::Timestamp;
 
 use super::life::Life;
 use super::tally::Tallies;
-use super::types::{Found, Line, Identity, LogStats, Scan};
+use super::types::{Found, Identity, Line, LogStats, Scan};
 use crate::catalogue::{Catalogue, Searched, Severity};
 use crate::error::LogError;
 use crate::format::{Record, is_source_location};
 use crate::line::{Format, Level, shown};
-use crate::wrapper::{Joiner, Meta, Origin, unwrap_line};
+use crate::wrapper::{Joiner, Origin, unwrap_line};
 
 /// Functions kept of a crash.
 const FUNCTIONS: usize = 8;

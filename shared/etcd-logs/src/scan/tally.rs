@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use jiff::Timestamp;
 
 use super::matches::captured;
-use super::types::{Line, Evidence, Hit};
+use super::types::{Evidence, Hit, Line};
 use crate::catalogue::Catalogue;
 use crate::format::{Head, Record};
 use crate::line::{prefix, shown};

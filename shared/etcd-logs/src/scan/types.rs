@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Searched;
-use crate::wrapper::Meta;
 use crate::line::{Format, Wrapper, shown};
+use crate::wrapper::Meta;
 
 /// A line as proof.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::{Distribution, KubernetesObservation};
 use async_trait::async_trait;
+use diagnosis::model::{Distribution, KubernetesObservation};
 
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
 use crate::kubernetes::helper_pod::HelperStreams;

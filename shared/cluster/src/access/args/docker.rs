@@ -34,7 +34,7 @@ impl DockerHostArg {
     }
 
     /// The address for one node; an IPv6 address gets the brackets that it needs in a URL.
-    pub fn expand(&self, node: &str, address: &str) -> String {
+    pub(crate) fn expand(&self, node: &str, address: &str) -> String {
         let bracketed = format!("[{address}]");
         let host: &str = if address.contains(':') {
             &bracketed

@@ -29,7 +29,7 @@ pub fn selection(settings: &Settings) -> Selection {
 }
 
 /// Name and first address of the nodes that carry etcd.
-pub fn node_addresses(found: &KubernetesFound) -> Vec<(String, String)> {
+pub(crate) fn node_addresses(found: &KubernetesFound) -> Vec<(String, String)> {
     let nodes = found.observation.nodes.iter();
     nodes
         .filter_map(|node| Some((node.name.clone(), node.addresses.first()?.clone())))

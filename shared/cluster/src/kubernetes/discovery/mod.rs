@@ -15,7 +15,7 @@ mod words;
 
 pub use discovered::{Discovered, Runs};
 pub(super) use nodes::to_timestamp;
-pub use nodes::{host_addresses, node_facts};
+pub(crate) use nodes::{host_addresses, node_facts};
 pub use objects::ApiObjects;
 pub use pod::{EtcdPod, etcd_pod};
 pub(super) use source::none::managed_by;

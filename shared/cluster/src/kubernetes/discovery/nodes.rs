@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 
 /// The facts of one Node object.
-pub fn node_facts(node: &Node) -> NodeObservation {
+pub(crate) fn node_facts(node: &Node) -> NodeObservation {
     let status = node.status.as_ref();
     let conditions = status
         .and_then(|s| s.conditions.as_deref())
@@ -63,7 +63,7 @@ pub(in crate::kubernetes) fn to_timestamp(time: impl TryInto<Timestamp>) -> Opti
 }
 
 /// The addresses of a node, InternalIP first.
-pub fn host_addresses(node: &Node) -> Vec<String> {
+pub(crate) fn host_addresses(node: &Node) -> Vec<String> {
     let list = node
         .status
         .as_ref()

@@ -50,7 +50,7 @@ impl ApiObjects {
     }
 
     /// Whether any kubelet's version holds this, such as "+k3s".
-    pub fn any_kubelet(&self, part: &str) -> bool {
+    pub(crate) fn any_kubelet(&self, part: &str) -> bool {
         self.nodes.iter().any(|node| kubelet(node).contains(part)) || self.version.contains(part)
     }
 }

@@ -68,7 +68,7 @@ impl EtcdPod {
     }
 
     /// The hosts under which the member is asked: those that it advertises, and its addresses.
-    pub fn own_hosts(&self) -> Vec<String> {
+    pub(crate) fn own_hosts(&self) -> Vec<String> {
         let config = &self.process.config;
         let flags = ["advertise-client-urls", "listen-client-urls"];
         let urls = flags

@@ -353,7 +353,12 @@ fn k0s_gets_a_token_before_the_member_leaves() {
 #[test]
 fn canonical_kubernetes_rejoins_through_its_arguments_file() {
     // These nodes are not recorded from a cluster. Neither etcd nor the API server runs as a pod.
-    let nodes = [(1, "control-plane"), (2, "control-plane"), (3, "control-plane"), (4, "worker")];
+    let nodes = [
+        (1, "control-plane"),
+        (2, "control-plane"),
+        (3, "control-plane"),
+        (4, "worker"),
+    ];
     let nodes = nodes.map(|(number, role)| {
         serde_json::json!({
             "metadata": {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::Api;
-use futures_util::future::join_all;
 use kube::api::{DeleteParams, ListParams, Preconditions};
 
 use super::patience::{PAUSE, patiently};

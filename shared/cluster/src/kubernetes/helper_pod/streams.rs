@@ -46,7 +46,9 @@ impl StreamFactory for HelperStreams {
         let (Some(input), Some(output), Some(said)) =
             (process.stdin(), process.stdout(), process.stderr())
         else {
-            return Err(no_route("the exec session has no input or output streams".to_owned()));
+            return Err(no_route(
+                "the exec session has no input or output streams".to_owned(),
+            ));
         };
         let mut first = String::new();
         let _ = BufReader::new(said).read_line(&mut first).await;

@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 static RENEWAL: Mutex<()> = Mutex::const_new(());
 
 /// Whether the provider is `oidc` and has no current ID token. The API server judges a malformed one.
-pub fn is_expired(provider: &AuthProviderConfig) -> bool {
+pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
     let now = Timestamp::now().as_duration().as_secs_f64();
     let expired = |token: &String| expiry(token).is_some_and(|end| end < now + MARGIN_SECONDS);
     provider.name == "oidc" && provider.config.get("id-token").is_none_or(expired)

@@ -55,8 +55,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 )
                 .shown_by(
                     format!("Date header of {}", member.label()),
-                    format!("{off:+.1} s relative to the other members, {offset:+.1} s relative \
-                             to this machine"),
+                    format!(
+                        "{off:+.1} s relative to the other members, {offset:+.1} s relative \
+                             to this machine"
+                    ),
                 ),
         );
     }

@@ -196,7 +196,10 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
             &NO_ANSWER,
             "etcd is frozen, or it is waiting for its database or disk",
         ),
-        ProbeErrorKind::Dns => (&NAME, "this machine cannot resolve the host in its client URL"),
+        ProbeErrorKind::Dns => (
+            &NAME,
+            "this machine cannot resolve the host in its client URL",
+        ),
         ProbeErrorKind::Server | ProbeErrorKind::NoLeader => {
             (&SERVER_ERROR, "etcd is running but rejects the request")
         }
@@ -226,9 +229,10 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         ProbeErrorKind::NotEtcd => (&NOT_ETCD, "another process is listening on its client port"),
         _ => return None,
     };
-    let finding = rule
-        .finding(member.subject(), cause)
-        .shown_by(format!("connection to {}", member.endpoint()), &error.message);
+    let finding = rule.finding(member.subject(), cause).shown_by(
+        format!("connection to {}", member.endpoint()),
+        &error.message,
+    );
     Some(advise(view, member, finding))
 }
 

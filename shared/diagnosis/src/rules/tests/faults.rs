@@ -204,7 +204,8 @@ fn certificate_of(observation: &mut Observation, kind: ProbeErrorKind) {
                 value.verified = Err("it has expired".to_owned());
             } else {
                 certificate.issuer = "CN=other-ca".to_owned();
-                value.verified = Err("it is signed by another CA, not the specified one".to_owned());
+                value.verified =
+                    Err("it is signed by another CA, not the specified one".to_owned());
             }
         }
     }

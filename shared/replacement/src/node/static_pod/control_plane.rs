@@ -10,11 +10,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base64::Engine as _;
 use cluster::cri;
 use cluster::etcd::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
 use cluster::machine::{Machine, Socket};
-use async_trait::async_trait;
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 
