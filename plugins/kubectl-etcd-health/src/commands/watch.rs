@@ -9,7 +9,8 @@ use cli::system::stopped;
 use diagnosis::model::Assessment;
 use health_report::{OutputFormat, render};
 
-use super::check::{CheckArgs, exit_code, once, report_options};
+use super::assess::{exit_code, once, report_options};
+use super::check_args::CheckArgs;
 use crate::exit;
 
 /// Repeats the check until Ctrl-C; the exit code is that of the last round.
@@ -89,5 +90,5 @@ fn changes(before: &BTreeSet<String>, now: &BTreeSet<String>) -> String {
     if lines.is_empty() {
         return String::new();
     }
-    format!("changed since the last round:\n{}\n", lines.join("\n"))
+    format!("changes since the last check:\n{}\n", lines.join("\n"))
 }

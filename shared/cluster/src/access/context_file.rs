@@ -114,7 +114,7 @@ impl ContextFile {
     }
 
     /// Loads a file; `None` where it does not exist.
-    pub fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
+    pub(crate) fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -123,7 +123,7 @@ impl ContextFile {
             }
         };
         Self::parse(&text).map(Some).map_err(|why| {
-            ShownError::usage(format!("the settings file {path:?} cannot be understood"))
+            ShownError::usage(format!("the settings file {path:?} is not valid"))
                 .caused_by(why)
                 .hinted("the valid keys are endpoints, cacert, cert, key, ssh and docker-host; see docs/guides/access.md")
         })

@@ -12,17 +12,17 @@ mod endpoint;
 mod error;
 mod http;
 mod metrics;
-mod snapshot;
 mod tls_probe;
 mod watched;
 pub mod wire;
 
+/// For implementations of [`StreamFactory`].
+pub use async_trait::async_trait;
 pub use certificate::certificate_facts;
-pub use client::EtcdClient;
+pub use client::{EtcdClient, SnapshotStream};
 pub use dial::{Connection, Dialer, Stream, StreamFactory};
 pub use endpoint::Endpoint;
 pub use error::EtcdError;
 pub use http::{HttpConnection, HttpPage};
-pub use metrics::parse as parse_metrics;
-pub use snapshot::SnapshotStream;
+pub(crate) use metrics::parse as parse_metrics;
 pub use tls_probe::{TlsProbe, Trust};

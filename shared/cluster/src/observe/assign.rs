@@ -8,7 +8,7 @@ use diagnosis::model::{
 };
 
 use super::Asked;
-use super::owners::{Listed, client_endpoints, owners};
+use super::owners::{Listed, client_endpoints, is_unspecific, owners, peer_endpoints};
 use super::reference_list::ReferenceList;
 use crate::etcd::Endpoint;
 
@@ -16,7 +16,7 @@ use crate::etcd::Endpoint;
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
 /// Puts answers, processes and nodes to the members of the list. Pure: nothing is asked here.
-pub fn assign(
+pub(crate) fn assign(
     list: &ReferenceList,
     mut asked: Vec<Asked>,
     mut processes: Vec<ProcessObservation>,
@@ -141,7 +141,7 @@ fn observed(answer: Option<Asked>, listed: Option<ListedMember>) -> MemberObserv
     };
     let linearizable_read = if learner && asked.linearizable_read.error().is_some() {
         Probe::Skipped {
-            reason: "a learner answers no linearizable reads".to_owned(),
+            reason: "a learner does not serve linearizable reads".to_owned(),
         }
     } else {
         asked.linearizable_read
@@ -232,7 +232,7 @@ fn usual_port(list: &[ListedMember]) -> u16 {
 
 /// The same for a whole list, without those that several members have where each has one of its own
 /// too: charts let every member also advertise the Service, which leads to any of them.
-pub fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
+pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = usual_port(list);
     let mut all: Vec<Vec<Endpoint>> = list.iter().map(|m| endpoints_of(m, port)).collect();
     let mut members: BTreeMap<String, usize> = BTreeMap::new();
@@ -246,23 +246,6 @@ pub fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
         }
     }
     all
-}
-
-/// A member's peer URLs as endpoints.
-pub fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
-    member
-        .peer_urls
-        .iter()
-        .filter_map(|url| Endpoint::parse(url, true).ok())
-        .collect()
-}
-
-/// A loopback or wildcard address, which every machine has.
-pub fn is_unspecific(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 fn speaks_at(own: &[Endpoint], endpoint: &Endpoint) -> bool {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use diagnosis::model::{ListedMember, ProcessObservation};
 
 use super::Asked;
-use super::assign::is_unspecific;
+use super::owners::is_unspecific;
 use crate::etcd::Endpoint;
 
 /// etcd's usual client port.
@@ -29,7 +29,7 @@ struct Addresses {
 ///
 /// Members of one cluster name each other in their settings and lists; so does one that was started with
 /// a wrong list of its own, by its address at least. Whatever names no address stays.
-pub fn set_apart(
+pub(crate) fn set_apart(
     named: &[Endpoint],
     known: &[ListedMember],
     processes: &mut Vec<ProcessObservation>,
@@ -67,8 +67,8 @@ pub fn set_apart(
     let clients = beside.iter().flat_map(|other| &other.clients);
     let clients: Vec<String> = clients.map(authority).collect();
     Some(format!(
-        "another etcd cluster runs on the same nodes and is no part of this report: look at it with \
-         `--endpoints {}`",
+        "another etcd cluster runs on the same nodes and is not part of this report; check it \
+         with `--endpoints {}`",
         clients.join(",")
     ))
 }

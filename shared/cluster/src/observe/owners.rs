@@ -7,7 +7,6 @@ use std::cmp::Reverse;
 
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 
-use super::assign::{is_unspecific, peer_endpoints};
 use crate::etcd::Endpoint;
 
 /// A member of the list with what else is known of it.
@@ -133,7 +132,7 @@ impl Unclaimed {
 }
 
 /// Where a process says that its clients find it; the loopback says nothing of where.
-pub fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
+pub(crate) fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
     endpoints(process, &["advertise-client-urls", "listen-client-urls"])
 }
 
@@ -144,6 +143,23 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .flat_map(|urls| urls.split(','))
         .filter_map(|url| Endpoint::parse(url, true).ok())
         .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .collect()
+}
+
+/// A loopback or wildcard address, which every machine has.
+pub(crate) fn is_unspecific(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+/// A member's peer URLs as endpoints.
+pub(crate) fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
+    member
+        .peer_urls
+        .iter()
+        .filter_map(|url| Endpoint::parse(url, true).ok())
         .collect()
 }
 

@@ -162,7 +162,11 @@ fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceL
 ///
 /// Where the first member of a cluster was bootstrapped alone, as kubeadm does, it gets its old ids again:
 /// then its data tell, which are older than those seen before.
-pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) -> Option<String> {
+pub(crate) fn estrangement(
+    list: &ReferenceList,
+    asked: &[Asked],
+    earlier: &Earlier,
+) -> Option<String> {
     let cached = &earlier.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
     let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
@@ -180,9 +184,9 @@ pub fn estrangement(list: &ReferenceList, asked: &[Asked], earlier: &Earlier) ->
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();
     Some(format!(
-        "{}, of {} members ({}): unless it was given up on purpose, that one has the data, \
-         and this one was started anew by mistake (on purpose: remove the file that \
-         `grep -l {} ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*` names)",
+        "{}, with {} members ({}). That cluster has the data, and this one may have been created \
+         by mistake. If the change was intended, delete the file listed by `grep -l {} \
+         ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*`",
         AccessReport::SEEN_BEFORE,
         cached.len(),
         names.join(", "),

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::catalogue::Searched;
 use crate::line::{Format, Wrapper, shown};
+use crate::wrapper::Meta;
 
 /// A line as proof.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -167,4 +169,21 @@ pub struct Scan {
     pub restarting: bool,
     /// Figures about the whole log.
     pub stats: LogStats,
+}
+
+/// A line without its wrappers.
+pub(crate) struct Line<'l> {
+    /// Its number in the file.
+    pub(crate) number: u64,
+    pub(crate) text: &'l str,
+    pub(crate) meta: &'l Meta,
+    /// The texts whose literals occur in it.
+    pub(crate) candidates: &'l [Searched],
+}
+
+/// A signature found in a line.
+pub(super) struct Found {
+    pub(super) signature: usize,
+    pub(super) text: usize,
+    pub(super) wrapper: bool,
 }

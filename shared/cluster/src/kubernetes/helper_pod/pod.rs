@@ -10,7 +10,7 @@ use node_helper::Outcome;
 use serde_json::Value;
 
 use super::patience::{PATIENCE, PAUSE, patiently};
-use super::removal::remove;
+use super::removal::{get, is_unseen, remove};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, live, manifest};
 use crate::kubernetes::pods::{ExecOutput, Execution, exec, log_tail, pod_events};
 use crate::kubernetes::{KubeError, KubeTarget};
@@ -191,7 +191,7 @@ impl HelperPod {
                     None => HelperPodError::NotStarted {
                         node: self.node.clone(),
                         seconds: START.as_secs(),
-                        last: "it has said nothing".to_owned(),
+                        last: "the pod produced no output".to_owned(),
                     },
                 });
             }
@@ -290,7 +290,7 @@ impl HelperPod {
 
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
-        let mut last = "it was made".to_owned();
+        let mut last = "the pod was created".to_owned();
         let mut ask_why = MOUNTED;
         while began.elapsed() < START {
             match self.look().await {
@@ -319,7 +319,7 @@ impl HelperPod {
                 Ok(None) => {
                     return Err(HelperPodError::Ended {
                         node: self.node.clone(),
-                        why: "somebody has removed it".to_owned(),
+                        why: "it was deleted by another client".to_owned(),
                     });
                 }
                 Err(error) => last = error.to_string(),
@@ -392,22 +392,12 @@ fn lines_of(output: &ExecOutput, node: &str) -> Result<Vec<Outcome>, HelperPodEr
     }
     if lines.is_empty() {
         return Err(unreadable(format!(
-            "the helper program could not run: {} {}",
+            "the helper binary could not run: {} {}",
             output.message,
             output.stderr.trim()
         )));
     }
     Ok(lines)
-}
-
-pub(super) async fn get(
-    target: &Arc<KubeTarget>,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Pod>, HelperPodError> {
-    let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let found = patiently(target, "the helper pod", || pods.get_opt(name)).await;
-    found.map_err(|error| HelperPodError::of_request(error, "get", "pods", namespace, ""))
 }
 
 /// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
@@ -436,12 +426,6 @@ fn object<T: serde::de::DeserializeOwned>(
         what: "the helper pod".to_owned(),
         why: error.to_string(),
     })
-}
-
-/// Whether the kubelet has not taken notice of it yet.
-pub(super) fn is_unseen(pod: &Pod) -> bool {
-    let status = pod.status.as_ref();
-    status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())
 }
 
 fn is_running(pod: &Pod) -> bool {
