@@ -93,7 +93,9 @@ fn it_installs_again_over_itself_and_over_nothing_of_others() {
     ]);
     assert_ne!(refused.code, 0, "{refused:?}");
     assert!(
-        refused.stderr.contains("already exists and is not this plugin's completion helper"),
+        refused
+            .stderr
+            .contains("already exists and is not this plugin's completion helper"),
         "{refused:?}"
     );
     assert_eq!(fs::read_to_string(helper).expect("kept"), "mine");

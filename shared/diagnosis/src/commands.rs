@@ -342,24 +342,16 @@ impl Commands<'_> {
         there: &str,
         to: &str,
     ) -> Vec<String> {
-        // On its own line, because an interactive zsh passes a trailing comment to the command.
-        const ERASE: &str =
-            "# The image may lack rm, so overwrite the copy in the container with an empty file";
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
             let file = format!("{}:{there}", process.name);
             let read = self.run_docker(process, &format!("cp {file} -"));
             let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
-            return vec![
-                format!("(umask 077; {read} | tar -xOf - > {to})"),
-                ERASE.to_owned(),
-                empty,
-            ];
+            return vec![format!("(umask 077; {read} | tar -xOf - > {to})"), empty];
         }
         if process.kind == ProcessKind::DockerContainer {
             let (docker, name) = (self.docker_client(process), &process.name);
             return vec![
                 format!("{docker} cp {name}:{there} {to}"),
-                ERASE.to_owned(),
                 format!("empty=$(mktemp) && {docker} cp \"$empty\" {name}:{there}; rm \"$empty\""),
             ];
         }

@@ -141,7 +141,7 @@ fn measure_lab(
 
     lab.break_(Fault::named("node-drop")?, 2)?;
     printer.data(&format!(
-        "\nOne member drops packets without a word (each {} times, in turn)",
+        "\nOne member silently drops packets (each {} times, in turn)",
         bench.dead_runs
     ));
     let dead = round(&lab, &program, &home, bench.dead_runs);

@@ -163,25 +163,10 @@ fn kept(node: &Node) -> Result<Vec<String>, ShownError> {
 
 fn ours(lab: &Lab, program: &Path) -> Result<(), ShownError> {
     let home = lab.folder().join("bench-home");
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars_os() {
-        let name = name.to_string_lossy().into_owned();
-        if ["ETCDCTL_", "DOCKER_", "KUBE", "XDG_"]
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-        {
-            command.env_remove(name);
-        }
-    }
+    let mut command = lab::user_command(program, &home);
     command
         .args(["node", &lab.node(TARGET).name, "--yes"])
-        .env("HOME", &home);
-    for node in lab.members() {
-        command.args([
-            "--docker-host",
-            &format!("{}={}", node.name, node.docker_host()),
-        ]);
-    }
+        .args(lab.docker_flags());
     by_hand::done(&mut command).map(drop)
 }
 

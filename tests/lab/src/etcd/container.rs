@@ -49,7 +49,6 @@ impl EtcdContainer {
             ("peer-client-cert-auth", "true".to_owned()),
             ("heartbeat-interval", "500".to_owned()),
             ("election-timeout", "5000".to_owned()),
-            ("enable-v2", "true".to_owned()),
         ];
         let env = [
             ("ETCDCTL_API", "3".to_owned()),
@@ -71,6 +70,12 @@ impl EtcdContainer {
             user: None,
             set: Vec::new(),
         };
+        // etcd 3.6 removed this flag, and a directory is how such a release is supplied.
+        if !matches!(spec.release, crate::setup::EtcdRelease::Directory(_)) {
+            container
+                .flags
+                .push(("enable-v2".to_owned(), "true".to_owned()));
+        }
         for (name, value) in &spec.flags {
             container = container.flag(name, value);
         }
