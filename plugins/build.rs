@@ -17,8 +17,14 @@ fn main() {
     );
     let discard_unwind_tables = ["-Wl,--no-eh-frame-hdr", &script];
     let merge_identical_functions = ["-Wl,--icf=all"];
-    for arguments in [&discard_unwind_tables[..], &merge_identical_functions] {
-        if linker_accepts(arguments) {
+    // glibc reads these only from 2.36 on, so the probe also has to run.
+    let pack_relocations = ["-Wl,-z,pack-relative-relocs"];
+    for arguments in [
+        &discard_unwind_tables[..],
+        &merge_identical_functions,
+        &pack_relocations,
+    ] {
+        if linker_accepts(arguments) && (arguments != pack_relocations || probe_runs()) {
             for argument in arguments {
                 println!("cargo::rustc-link-arg-bins={argument}");
             }
@@ -48,6 +54,11 @@ fn linker_accepts(arguments: &[&str]) -> bool {
                 .map(|argument| format!("-Clink-arg={argument}")),
         );
     fs::write(source, "fn main() {}").is_ok() && rustc.status().is_ok_and(|status| status.success())
+}
+
+fn probe_runs() -> bool {
+    let mut probe = Command::new(format!("{}/probe", variable("OUT_DIR")));
+    variable("HOST") == variable("TARGET") && probe.status().is_ok_and(|status| status.success())
 }
 
 fn variable(name: &str) -> String {
