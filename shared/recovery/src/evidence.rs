@@ -159,8 +159,19 @@ impl Recovery {
                 .pending_changes()
                 .any(|other| other.is_removal && other.member_id == id.0);
             if !is_removed && list.iter().all(|entry| entry.id != id) {
+                // Without its log or a database, only the address links a member to its id.
+                let is_unlinked = self.members.iter().any(|member| {
+                    member.is_at(&change.peer_urls)
+                        && log_owner(member).is_none()
+                        && !list.iter().any(|entry| is_entry_of(member, entry))
+                });
                 list.push(ListedMember {
                     id,
+                    peer_urls: if is_unlinked {
+                        change.peer_urls.clone()
+                    } else {
+                        Vec::new()
+                    },
                     name: id.to_string(),
                     ..ListedMember::default()
                 });

@@ -44,11 +44,13 @@ pub struct ReplayStart {
 }
 
 /// An entry that adds, promotes or removes a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberChange {
     pub index: u64,
     pub member_id: u64,
     pub is_removal: bool,
+    /// Empty unless the entry adds the member.
+    pub peer_urls: Vec<String>,
 }
 
 /// `raftpb.Entry`.
@@ -69,6 +71,18 @@ struct ConfChange {
     kind: i32,
     #[prost(uint64, tag = "3")]
     member_id: u64,
+    /// The member as JSON.
+    #[prost(bytes = "vec", tag = "4")]
+    context: Vec<u8>,
+}
+
+impl ConfChange {
+    fn peer_urls(&self) -> Vec<String> {
+        let member: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
+        let urls = member["peerURLs"].as_array().into_iter().flatten();
+        urls.filter_map(|url| Some(url.as_str()?.to_owned()))
+            .collect()
+    }
 }
 
 const ENTRY_CONF_CHANGE: i32 = 1;
@@ -188,6 +202,7 @@ impl Scan {
                     index: entry.index,
                     member_id: change.member_id,
                     is_removal: change.kind == CHANGE_REMOVE,
+                    peer_urls: change.peer_urls(),
                 });
             }
         }

@@ -260,7 +260,7 @@ fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> O
         refusal,
         sentence,
         remedy: if errno == 28 {
-            "free some space, or move the old data to another disk with `--aside-dir DIRECTORY`"
+            "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
         } else {
             "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
         }
