@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
 use diagnosis::model::MetricSample;
-use replacement::journal::{Entry, JOURNAL, definition_in, load_all};
+use replacement::journal::{Entry, JOURNAL, Outcome, definition_in, load_all};
 use replacement::node_view::{LockHolder, RunRecord, Saved};
 use serde_json::Value;
 
@@ -86,4 +86,15 @@ fn the_definition_of_a_systemd_member_is_read() {
     let saved: Saved = parse_whole(&read(fixture("../format-service/definition.json")));
     assert_eq!(saved.name, "etcd.service");
     assert_eq!(saved.definition["guarded"], false);
+}
+
+/// First written by commit d111a45.
+#[test]
+fn the_journal_of_a_recovery_is_read() {
+    let run = load_all(&fixture("../format-recovery")).unwrap().remove(0);
+    for line in read(run.folder.join(JOURNAL)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(run.step_name().as_deref(), Some("unlock"));
+    assert_eq!(run.outcome, Some(Outcome::Recovered));
 }

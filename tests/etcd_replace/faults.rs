@@ -108,6 +108,9 @@ fn break_and_diagnose(stand: &Stand, fault: &str, finding: &str) {
             !findings.to_string().contains("etcd-replace node"),
             "{findings:#}"
         );
+    } else if finding == "disk-slow" && output.json()["quorum"]["healthy_voters"] == 3 {
+        // The member can answer between two slow writes, and is then only a warning.
+        assert!(matches!(output.code, Some(3 | 4)), "{findings:#}");
     } else {
         assert_eq!(output.code, Some(4), "{findings:#}");
     }

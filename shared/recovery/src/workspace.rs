@@ -100,7 +100,7 @@ impl Workspace {
         Err(
             match node_helper::parse(&String::from_utf8_lossy(&text)).as_deref() {
                 Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
-                _ => io::Error::other("the node helper was killed or is of another version"),
+                _ => io::Error::other("the node helper was killed or is from another release"),
             },
         )
     }
