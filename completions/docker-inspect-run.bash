@@ -1,4 +1,4 @@
-# bash completion for docker-inspect-run; read it with: source <(docker-inspect-run completion bash)
+# bash completion for docker-inspect-run; load it with: source <(docker-inspect-run completion bash)
 _docker_inspect_run() {
     local typed=${COMP_LINE:0:COMP_POINT} line value current colon directive=0
     local -a words

@@ -1,4 +1,4 @@
-# fish completion for docker-inspect-run; read it with: docker-inspect-run completion fish | source
+# fish completion for docker-inspect-run; load it with: docker-inspect-run completion fish | source
 function _docker_inspect_run
     set -l words (commandline -opc) (commandline -ct)
     set -l flag (string match -r -- '^--[^=]+=' $words[-1])

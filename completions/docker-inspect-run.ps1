@@ -1,4 +1,4 @@
-# PowerShell completion for docker-inspect-run; read it with: docker-inspect-run completion powershell | Out-String | Invoke-Expression
+# PowerShell completion for docker-inspect-run; load it with: docker-inspect-run completion powershell | Out-String | Invoke-Expression
 Register-ArgumentCompleter -Native -CommandName 'docker-inspect-run', 'docker-inspect-run.exe' -ScriptBlock {
     param($word, $ast, $cursor)
     $words = @($ast.CommandElements | Where-Object { $_.Extent.StartOffset -lt $cursor } |

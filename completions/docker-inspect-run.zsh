@@ -1,5 +1,5 @@
 #compdef docker-inspect-run
-# zsh completion for docker-inspect-run; read it with: source <(docker-inspect-run completion zsh)
+# zsh completion for docker-inspect-run; load it with: source <(docker-inspect-run completion zsh)
 _docker_inspect_run() {
     local line value help directive=0
     local -a described suffix

@@ -1,4 +1,4 @@
-# bash completion for kubectl-etcd_health; read it with: source <(kubectl-etcd_health completion bash)
+# bash completion for kubectl-etcd_health; load it with: source <(kubectl-etcd_health completion bash)
 _kubectl_etcd_health() {
     local typed=${COMP_LINE:0:COMP_POINT} line value current colon directive=0
     local -a words

@@ -1,4 +1,4 @@
-# fish completion for kubectl-etcd_health; read it with: kubectl-etcd_health completion fish | source
+# fish completion for kubectl-etcd_health; load it with: kubectl-etcd_health completion fish | source
 function _kubectl_etcd_health
     set -l words (commandline -opc) (commandline -ct)
     set -l flag (string match -r -- '^--[^=]+=' $words[-1])

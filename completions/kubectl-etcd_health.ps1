@@ -1,4 +1,4 @@
-# PowerShell completion for kubectl-etcd_health; read it with: kubectl-etcd_health completion powershell | Out-String | Invoke-Expression
+# PowerShell completion for kubectl-etcd_health; load it with: kubectl-etcd_health completion powershell | Out-String | Invoke-Expression
 Register-ArgumentCompleter -Native -CommandName 'kubectl-etcd_health', 'kubectl-etcd_health.exe' -ScriptBlock {
     param($word, $ast, $cursor)
     $words = @($ast.CommandElements | Where-Object { $_.Extent.StartOffset -lt $cursor } |

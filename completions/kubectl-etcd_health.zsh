@@ -1,5 +1,5 @@
 #compdef kubectl-etcd_health
-# zsh completion for kubectl-etcd_health; read it with: source <(kubectl-etcd_health completion zsh)
+# zsh completion for kubectl-etcd_health; load it with: source <(kubectl-etcd_health completion zsh)
 _kubectl_etcd_health() {
     local line value help directive=0
     local -a described suffix

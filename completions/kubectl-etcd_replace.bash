@@ -1,4 +1,4 @@
-# bash completion for kubectl-etcd_replace; read it with: source <(kubectl-etcd_replace completion bash)
+# bash completion for kubectl-etcd_replace; load it with: source <(kubectl-etcd_replace completion bash)
 _kubectl_etcd_replace() {
     local typed=${COMP_LINE:0:COMP_POINT} line value current colon directive=0
     local -a words

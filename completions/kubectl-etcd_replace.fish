@@ -1,4 +1,4 @@
-# fish completion for kubectl-etcd_replace; read it with: kubectl-etcd_replace completion fish | source
+# fish completion for kubectl-etcd_replace; load it with: kubectl-etcd_replace completion fish | source
 function _kubectl_etcd_replace
     set -l words (commandline -opc) (commandline -ct)
     set -l flag (string match -r -- '^--[^=]+=' $words[-1])

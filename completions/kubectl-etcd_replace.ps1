@@ -1,4 +1,4 @@
-# PowerShell completion for kubectl-etcd_replace; read it with: kubectl-etcd_replace completion powershell | Out-String | Invoke-Expression
+# PowerShell completion for kubectl-etcd_replace; load it with: kubectl-etcd_replace completion powershell | Out-String | Invoke-Expression
 Register-ArgumentCompleter -Native -CommandName 'kubectl-etcd_replace', 'kubectl-etcd_replace.exe' -ScriptBlock {
     param($word, $ast, $cursor)
     $words = @($ast.CommandElements | Where-Object { $_.Extent.StartOffset -lt $cursor } |

@@ -1,5 +1,5 @@
 #compdef kubectl-etcd_replace
-# zsh completion for kubectl-etcd_replace; read it with: source <(kubectl-etcd_replace completion zsh)
+# zsh completion for kubectl-etcd_replace; load it with: source <(kubectl-etcd_replace completion zsh)
 _kubectl_etcd_replace() {
     local line value help directive=0
     local -a described suffix
