@@ -67,7 +67,8 @@ fn may_go(helper: &Path, plugin: &OsStr) -> bool {
         return leads_to.file_name() == Some(plugin) || !helper.exists();
     }
     let script = include_str!("scripts/helper");
-    let begin = script.split("PLUGIN").next().unwrap_or(script);
+    // The scripts of all releases are identical up to this word.
+    let begin = script.split("pressed").next().unwrap_or(script);
     there.is_file()
         && (cfg!(windows) || fs::read_to_string(helper).is_ok_and(|text| text.starts_with(begin)))
 }
