@@ -52,6 +52,17 @@ impl Commands<'_> {
         self.ours("kubectl etcd-health")
     }
 
+    /// The next health check. It uses ssh if the Kubernetes API showed no process, because repeating
+    /// the same check would not reveal why a member is down.
+    pub(crate) fn next_health_command(&self) -> String {
+        let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
+        let uses_docker = !self.given(&[("--docker-host", "-H")]).is_empty();
+        match self.0.access.via {
+            Via::Api if !sees_processes && !uses_docker => self.over_ssh("kubectl etcd-health"),
+            _ => self.health_command(),
+        }
+    }
+
     /// A command of ours with the access flags in use.
     pub(crate) fn ours(&self, command: &str) -> String {
         let mut words = vec![command.to_owned()];

@@ -5,7 +5,7 @@
 use base::shell::quote;
 
 use super::{Candidate, Check};
-use crate::model::{ProcessState, Refusal, RefusalId, Remedy, Version, Via};
+use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy, Version, Via};
 use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use crate::view::{ClusterView, MemberView, labels, quorum_size};
 
@@ -60,7 +60,7 @@ impl ClusterView<'_> {
         let (damaged, intact): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
         if !self.can_regain_quorum() {
-            let text = format!(
+            let mut text = format!(
                 "The cluster must be recovered, because the data of {} is damaged or gone. Do not \
                  restart a running member, and keep every data directory. The dry run reads all \
                  members' files and shows whether any write would be lost.",
@@ -68,12 +68,20 @@ impl ClusterView<'_> {
             );
             let running = intact.iter().filter(|m| m.is_own);
             let mut commands: Vec<_> = running.flat_map(|m| run.backup(m.seen)).collect();
+            if !commands.is_empty() {
+                text += " The commands before it save an optional backup.";
+            }
             commands.push(self.recover_command());
             return Remedy { text, commands };
         }
         let down = intact
             .into_iter()
-            .filter(|m| !m.is_own && !self.waits_for_quorum(m));
+            .filter(|m| !m.is_own && !self.waits_for_quorum(m))
+            // A member that rejects this client is running, and must not be restarted.
+            .filter(|m| {
+                m.silent_with(&[ProbeErrorKind::ClientCertificate])
+                    .is_none()
+            });
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
@@ -109,7 +117,7 @@ impl ClusterView<'_> {
             _ => None,
         });
         let commands = starts
-            .chain([run.health_command()])
+            .chain([run.next_health_command()])
             .chain(recover)
             .collect();
         Remedy { text, commands }

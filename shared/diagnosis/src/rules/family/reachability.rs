@@ -284,7 +284,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
             view.commands().log_command(process)
         }
     });
-    let again = view.commands().health_command();
+    let again = view.commands().next_health_command();
     let mut finding = finding.with_commands(looking).with_command(again);
     let log_tells_why = [REFUSED.id, NO_ANSWER.id, BROKEN.id].contains(&finding.id.as_str());
     if log_tells_why

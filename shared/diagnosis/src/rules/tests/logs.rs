@@ -405,3 +405,20 @@ fn slow_reads_do_not_explain_a_network_that_is_down() {
         assert_eq!(found[0].id, "member-unreachable", "{found:?}");
     }
 }
+
+#[test]
+fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
+    let slow = r#"{"level":"warn","ts":"2026-11-22T07:41:46.012345Z","caller":"etcdserver/util.go:170","msg":"apply request took too long","took":"15.7s","error":"etcdserver: request timed out"}"#;
+    let mut observation = incident();
+    crash_loop(at(&mut observation, 3), MULTIREF);
+    isolate(at(&mut observation, 1));
+    set_log(at(&mut observation, 1), &[slow; 50]);
+    let assessment = assess(observation);
+    assert!(!ids(&assessment).contains(&"slow-applies"));
+    assert!(
+        assessment.findings[0]
+            .echoes
+            .iter()
+            .any(|id| *id == "slow-applies")
+    );
+}

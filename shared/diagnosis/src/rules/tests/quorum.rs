@@ -338,3 +338,21 @@ proptest! {
         prop_assert_eq!(one.summary, other.summary);
     }
 }
+
+#[test]
+fn with_only_a_kubeconfig_the_next_check_uses_ssh_and_the_running_member_is_left_alone() {
+    let mut observation = cluster(3);
+    observation.access.via = crate::model::Via::Api;
+    observation.access.flags.clear();
+    for member in &mut observation.members {
+        silence(member, ProbeErrorKind::Refused);
+        member.process = None;
+    }
+    silence(at(&mut observation, 1), ProbeErrorKind::ClientCertificate);
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(
+        remedy.text.contains("Bring back etcd-n2, etcd-n3 with"),
+        "{remedy:?}"
+    );
+    assert_eq!(remedy.commands[0], "kubectl etcd-health --ssh '{address}'");
+}
