@@ -4,6 +4,7 @@
 
 use base::error::ShownError;
 use base::human::human_time;
+use base::wrap::Room;
 use clap::ValueEnum;
 use cli::output::{Printer, Style};
 use replacement::journal::Run;
@@ -46,6 +47,9 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
     if printer.is_plain() {
         return plain::plan(plan);
     }
+    let room = Room::of(printer.stdout_columns());
+    let wrap =
+        |text: &str, indent: usize| room.lines(text, indent).join(&format!("\n{:indent$}", ""));
     let mut text = String::new();
     let id = plan.old_id.map(|id| format!(" ({id})")).unwrap_or_default();
     let cluster = plan.cluster_id.map(|id| id.to_string()).unwrap_or_default();
@@ -58,7 +62,7 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
     ));
     text.push_str(&format!("  {}: {}\n", plan.place, plan.process_text));
     if let Some(words) = &plan.last_words {
-        text.push_str(&format!("  last log message: {words}\n"));
+        text.push_str(&format!("  last log message: {}\n", wrap(words, 20)));
     }
     text.push_str(&format!(
         "  new flags: --initial-cluster-state=existing --initial-cluster={}\n",
@@ -71,7 +75,7 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
         survived(plan.tolerance.after),
     ));
     for note in &plan.notes {
-        text.push_str(&format!("Note: {note}\n\n"));
+        text.push_str(&format!("Note: {}\n\n", wrap(note, 6)));
     }
     for (number, planned) in plan.steps.iter().enumerate() {
         let name = Style::Heading.paint(format!("{:<11}", planned.step.to_string()));
@@ -79,7 +83,11 @@ pub fn plan_text(plan: &Plan, printer: Printer) -> String {
             text.push_str(&format!("{:>2} {name} nothing to do\n", number + 1));
             continue;
         }
-        text.push_str(&format!("{:>2} {name} {}\n", number + 1, planned.effect));
+        text.push_str(&format!(
+            "{:>2} {name} {}\n",
+            number + 1,
+            wrap(&planned.effect, 15)
+        ));
         for command in &planned.commands {
             text.push_str(&format!("{:15}$ {command}\n", ""));
         }

@@ -5,4 +5,5 @@
 pub mod error;
 pub mod human;
 pub mod shell;
+pub mod wrap;
 pub mod yaml;

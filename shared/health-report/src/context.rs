@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::ShownError;
+use base::wrap::one_line;
 use cli::invocation::in_own_words;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Severity, Verdict};
@@ -8,7 +9,6 @@ use jiff::Timestamp;
 
 use crate::json::redacted;
 use crate::text::verdict_style;
-use crate::wrap::one_line;
 
 /// The result of checking one context.
 #[derive(Debug)]

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use base::wrap::{Room, one_line};
 use cli::invocation::in_own_words;
 use diagnosis::model::{Assessment, Verdict};
 use jiff::Timestamp;
@@ -13,7 +14,6 @@ use serde::Serialize;
 use crate::context::{ContextReport, VERDICTS};
 use crate::json::pretty_json;
 use crate::table::table;
-use crate::wrap::{Room, one_line};
 use crate::{OutputFormat, ReportOptions, metrics};
 
 const SCHEMA: &str = "kubectl-etcd/fleet/v1";

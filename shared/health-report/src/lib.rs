@@ -13,7 +13,6 @@ mod options;
 mod plain;
 mod table;
 mod text;
-mod wrap;
 
 pub use context::{ContextReport, Outcome};
 pub use fleet::FleetReport;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use base::wrap::{Room, one_line};
 use cli::invocation::in_own_words;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Evidence, Finding, ListSource, Severity, Verdict};
 
 use super::table::table;
-use super::wrap::{Room, one_line};
 use super::{ReportOptions, columns};
 
 /// What precedes a line of evidence.

@@ -269,8 +269,10 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
         }
         // It may come up yet, but nobody should wait for long without knowing that.
         let node = &context.state.node;
-        if node.runtime == RuntimeState::CrashLooping && !is_told {
-            let words = node.last_words.as_deref().unwrap_or_default();
+        let words = node.last_words.as_deref().unwrap_or_default();
+        // A new pod can inherit the restart count of the old one before it has logged anything.
+        let has_crashed = !words.is_empty() || begun.elapsed() > NOT_STARTED;
+        if node.runtime == RuntimeState::CrashLooping && has_crashed && !is_told {
             let text = format!(
                 "{awaited}; {} is {}: {words}",
                 node.place, node.runtime_text

@@ -49,6 +49,12 @@ impl StaticPodNode {
             joins_itself: false,
             notes: Vec::new(),
         };
+        if self.cache.borrow().restarts_kubelet == Some(true) {
+            view.notes.push(
+                "Stopping the member also restarts the kubelet and the API server on its node."
+                    .to_owned(),
+            );
+        }
         view.obstacles
             .extend(self.watch.obstacle(&manifests.api_servers).await);
         let Some(template) = manifests.current().or(manifests.last_kept.as_ref()) else {

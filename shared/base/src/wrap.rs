@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Fits text to the width of a terminal.
+
 /// Narrower than this a terminal is taken for one that does not tell its width.
 const LEAST: usize = 40;
 
