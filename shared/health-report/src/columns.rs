@@ -3,9 +3,9 @@
 use base::human::human_bytes;
 use cli::output::Style;
 use diagnosis::model::{
-    Assessment, MemberAssessment, MemberHealth, MemberObservation, ProcessObservation, ProcessState,
+    Assessment, MemberAssessment, MemberHealth, MemberObservation, ProcessState,
 };
-use jiff::{SignedDuration, Timestamp};
+use diagnosis::view::process_state;
 
 /// Shown where a value is not known.
 const UNKNOWN: &str = "<unknown>";
@@ -38,7 +38,7 @@ pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
         .zip(&assessment.members);
     members
         .map(|(seen, judged)| {
-            let mut row = narrow(seen, judged, assessment.observation.taken_at);
+            let mut row = narrow(seen, judged);
             if wide {
                 row.extend(extra(seen));
             }
@@ -47,11 +47,11 @@ pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
         .collect()
 }
 
-fn narrow(seen: &MemberObservation, judged: &MemberAssessment, now: Timestamp) -> Vec<String> {
+fn narrow(seen: &MemberObservation, judged: &MemberAssessment) -> Vec<String> {
     let status = seen.status.value();
     vec![
         seen.label.clone(),
-        status_word(seen, judged, now),
+        status_word(seen, judged),
         role(seen),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.version.clone()),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| human_bytes(s.db_size_bytes)),
@@ -61,16 +61,8 @@ fn narrow(seen: &MemberObservation, judged: &MemberAssessment, now: Timestamp) -
 }
 
 /// The status in a word or two, readable without colour.
-pub(crate) fn status_word(
-    seen: &MemberObservation,
-    judged: &MemberAssessment,
-    now: Timestamp,
-) -> String {
-    let state = seen
-        .process
-        .as_ref()
-        .map(|process| state_over_time(process, now));
-    match (&judged.health, state) {
+pub(crate) fn status_word(seen: &MemberObservation, judged: &MemberAssessment) -> String {
+    match (&judged.health, process_state(seen)) {
         (MemberHealth::Healthy, _) => Style::Good.paint("healthy"),
         (_, Some(ProcessState::Restarting)) => Style::Bad.paint("CRASH LOOP"),
         (_, Some(ProcessState::Exited)) => Style::Bad.paint("STOPPED"),
@@ -78,20 +70,6 @@ pub(crate) fn status_word(
         (_, Some(ProcessState::Created)) => Style::Bad.paint("NOT STARTED"),
         (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
         (MemberHealth::Unhealthy { .. }, _) => Style::Bad.paint("UNHEALTHY"),
-    }
-}
-
-/// The state with its recent past: a container that restarts over and over runs for a moment now
-/// and then. Docker waits at most a minute between two attempts.
-fn state_over_time(process: &ProcessObservation, now: Timestamp) -> ProcessState {
-    let ended_lately = process
-        .finished_at
-        .is_some_and(|end| now.duration_since(end) < SignedDuration::from_mins(3));
-    let restarted = process.restart_count.is_some_and(|count| count > 0);
-    if process.state == ProcessState::Running && restarted && ended_lately {
-        ProcessState::Restarting
-    } else {
-        process.state
     }
 }
 

@@ -3,11 +3,10 @@
 //! Turns the blockers of a replacement into advice.
 
 use base::shell::quote;
-use etcd_logs::MemberState;
 
 use crate::blockers::Candidate;
 use crate::model::{Distribution, Finding, ProcessState, Refusal, RefusalId, Version, Via};
-use crate::view::{ClusterView, MemberView, Target, labels};
+use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 
 /// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
 /// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
@@ -76,11 +75,7 @@ impl<'a> ClusterView<'a> {
     fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
         let target = Target::of(member.listed(), member.seen.process.as_ref());
         let mut candidate = Candidate::new(self.clone(), target);
-        // The runtime shows a crash loop as running for a moment, and a NotReady node does so forever.
-        let crashed = member
-            .log()
-            .is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
-        if candidate.process == ProcessState::Running && crashed && !member.seen.answered() {
+        if process_state(member.seen) == Some(ProcessState::Restarting) {
             candidate.process = ProcessState::Restarting;
         }
         candidate

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use etcd_logs::MemberState;
+
+use super::log_reading::LogReading;
 use crate::model::{
     MemberHealth, MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState,
     ReadProbe,
@@ -17,6 +20,17 @@ pub fn member_health(observation: &Observation, member: &MemberObservation) -> M
         Probe::Failed { error } => failed(observation, member, error),
         Probe::NotTried | Probe::Skipped { .. } => not_asked(member),
     }
+}
+
+/// The state of the member's process, corrected by its log: a runtime reports a crash loop as running
+/// during each start, and a NotReady node keeps reporting its last state.
+pub fn process_state(member: &MemberObservation) -> Option<ProcessState> {
+    let has_crashed =
+        || LogReading::of(member).is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
+    Some(match member.process.as_ref()?.state {
+        ProcessState::Running if !member.answered() && has_crashed() => ProcessState::Restarting,
+        state => state,
+    })
 }
 
 /// The read that decides: linearizable for a voter, serializable for a learner.
@@ -98,6 +112,12 @@ fn failed(
     }
     match error.kind {
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => unknown("is unreachable"),
+        // etcd opens its ports before its database, so each failing start accepts connections briefly.
+        ProbeErrorKind::HandshakeTimeout | ProbeErrorKind::Other
+            if process_state(member) == Some(ProcessState::Restarting) =>
+        {
+            unhealthy("is in a crash loop")
+        }
         // A busy machine may just be slow.
         ProbeErrorKind::HandshakeTimeout => unknown("does not complete the TLS handshake"),
         ProbeErrorKind::Dns => unknown("its name does not resolve here"),

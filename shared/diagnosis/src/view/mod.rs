@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
 pub use hashes::HashComparison;
-pub use health::member_health;
+pub use health::{member_health, process_state};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};

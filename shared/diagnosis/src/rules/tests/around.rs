@@ -530,6 +530,30 @@ fn a_connection_that_breaks_is_told() {
 }
 
 #[test]
+fn a_crash_loop_is_recognized_during_one_of_its_starts() {
+    let panic = "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
+    let start = "2026-01-01 00:00:00.000000 I | etcdmain: etcd Version: 3.4.23";
+    for (kind, log, is_advised) in [
+        (ProbeErrorKind::Other, &[start, panic][..], true),
+        (ProbeErrorKind::Other, &[start, panic, start], true),
+        (ProbeErrorKind::HandshakeTimeout, &[start, panic], true),
+        (ProbeErrorKind::HandshakeTimeout, &[start], false),
+        (ProbeErrorKind::DialTimeout, &[start, panic], false),
+    ] {
+        let mut observation = cluster(3);
+        let member = at(&mut observation, 2);
+        silence(member, kind);
+        set_log(member, log);
+        let commands = findings(observation).remove(0).remedy.commands.join("\n");
+        assert_eq!(
+            commands.contains("replace node"),
+            is_advised,
+            "{kind:?} {log:?}"
+        );
+    }
+}
+
+#[test]
 fn storage_versions() {
     let mut observation = cluster(3);
     for (index, version) in [(1, "3.6.0"), (2, "3.6.0"), (3, "3.5.0")] {
