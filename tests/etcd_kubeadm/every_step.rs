@@ -10,21 +10,6 @@ use lab::Node;
 use crate::long_run::{Scenario, run_all};
 use crate::stand::{Output, REPLACE, Stand, run};
 
-/// Steps by their names in the journal; the broken member never leads.
-pub const STEPS: &[&str] = &[
-    "observe",
-    "lock",
-    "snapshot",
-    "save",
-    "stop",
-    "remove",
-    "set-aside",
-    "add",
-    "recreate",
-    "wait",
-    "verify",
-];
-
 /// Where the tool runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum From {
@@ -42,7 +27,7 @@ const WAYS: &[(&str, [From; 2])] = &[
 ];
 
 pub fn all() {
-    let all = STEPS.iter().flat_map(|step| {
+    let all = lab::STEPS.iter().flat_map(|step| {
         WAYS.iter().map(move |(signal, ways)| -> Scenario<'_> {
             let name = format!("{ways:?}: {signal} in {step}");
             (name, Box::new(|| stopped(*ways, step, signal)))

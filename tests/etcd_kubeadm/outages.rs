@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use lab::{PATIENCE, until};
 
-use crate::every_step::STEPS;
 use crate::long_run::{Scenario, run_all};
 use crate::stand::{Stand, health, run};
 
@@ -21,7 +20,7 @@ const SURVIVOR: usize = 2;
 /// Three members have no quorum without the target and one more, and no API server serves then: the tool ends by
 /// itself and names whom to bring back, and once that is back it goes on.
 pub fn all() {
-    let all = STEPS.iter().flat_map(|step| -> [Scenario<'_>; 2] {
+    let all = lab::STEPS.iter().flat_map(|step| -> [Scenario<'_>; 2] {
         [
             (
                 format!("a survivor dies in {step}"),

@@ -11,19 +11,6 @@ use crate::client::Client;
 use crate::stand::{REPLACE, Stand, wait_until};
 use crate::workstation::behind_firewall;
 
-const STEPS: [&str; 10] = [
-    "lock",
-    "snapshot",
-    "save",
-    "stop",
-    "remove",
-    "set-aside",
-    "add",
-    "recreate",
-    "wait",
-    "verify",
-];
-
 pub fn all() {
     let stand = Stand::new();
     let (home, jump) = (stand.home.path(), stand.lab.node(0).address.to_string());
@@ -52,7 +39,7 @@ pub fn all() {
     let client = Client::start(&stand);
     behind_firewall(&stand, || {
         let mut words: &[&str] = &["node", "n2", "--yes"];
-        for step in STEPS {
+        for &step in &lab::STEPS[1..] {
             fs::write(home.join("clients"), "").unwrap();
             let mark = format!(r#""event":"step","step":"{step}""#);
             let mut child = stand.start_until(&mut command(words), &mark);

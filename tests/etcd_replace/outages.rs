@@ -16,21 +16,6 @@ use crate::stand::Stand;
 const TARGET: usize = 1;
 const SURVIVOR: usize = 2;
 
-/// Steps in the middle of which something fails.
-const STEPS: &[&str] = &[
-    "observe",
-    "lock",
-    "snapshot",
-    "save",
-    "stop",
-    "remove",
-    "set-aside",
-    "add",
-    "recreate",
-    "wait",
-    "verify",
-];
-
 /// The scenario in one step, or in each where all are asked for.
 fn in_steps(one: &'static str, scenario: impl Fn(&str)) {
     let Ok(which) = std::env::var("ETCD_REPLACE_OUTAGES") else {
@@ -38,7 +23,7 @@ fn in_steps(one: &'static str, scenario: impl Fn(&str)) {
     };
     let mut scenarios = Scenarios::default();
     let is_wanted = |step: &&&str| which == "all" || which.split(',').any(|one| one == **step);
-    for step in STEPS.iter().filter(is_wanted) {
+    for step in lab::STEPS.iter().filter(is_wanted) {
         scenarios.run(step, || scenario(step));
     }
     scenarios.end();

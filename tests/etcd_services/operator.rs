@@ -27,18 +27,7 @@ pub fn health_binary() -> String {
 /// The steps at which to cut the power: all of them in the soak test, and otherwise `usual`.
 pub fn power_cut_steps(usual: &'static str) -> Vec<&'static str> {
     match std::env::var_os("ETCD_SERVICES_POWER_CUTS") {
-        Some(_) => vec![
-            "lock",
-            "snapshot",
-            "save",
-            "stop",
-            "remove",
-            "set-aside",
-            "add",
-            "recreate",
-            "wait",
-            "verify",
-        ],
+        Some(_) => lab::STEPS[1..].to_vec(),
         None => vec![usual],
     }
 }

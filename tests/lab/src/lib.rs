@@ -53,7 +53,7 @@ pub use leash::Leash;
 pub use node::{Engine, Kind, Network, Node, SshAccess, write_runc};
 pub use of_the_machine::OF_THE_MACHINE;
 pub use run::{Done, Run};
-pub use scenarios::Scenarios;
+pub use scenarios::{STEPS, Scenarios};
 pub use shared_lab::SharedLab;
 pub use spec::LabSpec;
 pub use systemd::{ServiceLab, Style};

@@ -7,6 +7,21 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
+/// The steps that replace a broken follower, by their names in the journal.
+pub const STEPS: &[&str] = &[
+    "observe",
+    "lock",
+    "snapshot",
+    "save",
+    "stop",
+    "remove",
+    "set-aside",
+    "add",
+    "recreate",
+    "wait",
+    "verify",
+];
+
 /// So many failures have a cause in common: the rest would only repeat it.
 const ENOUGH: usize = 6;
 
