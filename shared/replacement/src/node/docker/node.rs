@@ -11,9 +11,9 @@ use serde_json::Value;
 use super::containers::{self, Containers};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
-use crate::node::data::{AsideDir, Places, Seen};
+use crate::node::data::{self, AsideDir, Places, Seen};
 use crate::node::transport::docker::{DockerRunner, Sessions};
-use crate::node::{NodeError, Opening};
+use crate::node::{NewStart, NodeError, Opening, settings_text};
 
 /// One member in a container of one engine.
 pub struct DockerNode {
@@ -96,7 +96,7 @@ impl DockerNode {
 
     pub(super) async fn template_of(&self, containers: Containers, inspect: Value) -> Template {
         let config = process_from_inspect(&inspect, self.engine.host()).config;
-        let file = self.settings_file(&inspect, &config).await;
+        let file = SettingsFile::read(&self.engine, &inspect, &config).await;
         let config = settings_file::settings(config, file.as_ref());
         let on_node = file.as_ref().and_then(|file| file.as_ref().ok());
         self.cache.borrow_mut().settings_file = on_node.and_then(|file| file.on_node.clone());
@@ -173,6 +173,29 @@ impl DockerNode {
             program,
             mounts,
         }
+    }
+
+    /// Writes the new start's settings into the file; the old one is kept beside it.
+    pub(super) async fn write_settings(
+        &self,
+        template: &Template,
+        new: &NewStart,
+        stamp: &str,
+    ) -> Result<(), NodeError> {
+        let Some(Ok(file)) = &template.file else {
+            return Err(self.unexpected("etcd's config file cannot be read"));
+        };
+        let text = settings_text::edit(&file.text, new).map_err(|error| self.unexpected(error))?;
+        let Some((mount, path)) = &file.mount else {
+            return Err(self.unexpected("etcd's config file is in the container's own layer"));
+        };
+        if text == file.text {
+            return Ok(());
+        }
+        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        data::replace_settings_file(&runner, path, &text, stamp).await?;
+        Ok(())
     }
 }
 

@@ -3,13 +3,12 @@
 //! etcd's settings in a `--config-file` of the container.
 
 use cluster::access::parse_config_file;
-use containers::docker::EntryKind;
+use containers::docker::{Engine, EntryKind};
 use diagnosis::model::{EtcdConfig, RefusalId};
 use serde_json::{Value, json};
 
 use super::mounts;
-use super::node::{DockerNode, Template};
-use crate::node::{NewStart, NodeError, data, settings_text};
+use crate::node::{NewStart, settings_text};
 use crate::node_view::Obstacle;
 
 /// More than anybody's settings are.
@@ -25,21 +24,21 @@ pub(super) struct SettingsFile {
     /// Its path on the node; none where it lies in the container's own layer.
     pub(super) on_node: Option<String>,
     /// What is mounted to change it: `HostConfig.Mounts`' entry, and its path below that.
-    mount: Option<(Value, String)>,
+    pub(super) mount: Option<(Value, String)>,
     /// Its content.
-    text: String,
+    pub(super) text: String,
 }
 
-impl DockerNode {
+impl SettingsFile {
     /// Reads the file that the settings name; `Err` says why it cannot be read.
-    pub(super) async fn settings_file(
-        &self,
+    pub(super) async fn read(
+        engine: &Engine,
         inspect: &Value,
         config: &EtcdConfig,
-    ) -> Option<Result<SettingsFile, String>> {
+    ) -> Option<Result<Self, String>> {
         let path = config.config_file.clone()?;
         let id = inspect["Id"].as_str().unwrap_or_default();
-        let entries = match self.engine.read_archive(id, &path, LIMIT_BYTES).await {
+        let entries = match engine.read_archive(id, &path, LIMIT_BYTES).await {
             Ok(entries) => entries,
             Err(error) => return Some(Err(error.to_string())),
         };
@@ -53,35 +52,12 @@ impl DockerNode {
         };
         let all = mounts::mounts(inspect);
         let mount = mounts::covering(&all, &path);
-        Some(Ok(SettingsFile {
+        Some(Ok(Self {
             on_node: mount.map(|mount| mount.on_node(&path)),
             mount: mount.and_then(|mount| reachable(mount, &path)),
             path,
             text,
         }))
-    }
-
-    /// Writes the new start's settings into the file; the old one is kept beside it.
-    pub(super) async fn write_settings(
-        &self,
-        template: &Template,
-        new: &NewStart,
-        stamp: &str,
-    ) -> Result<(), NodeError> {
-        let Some(Ok(file)) = &template.file else {
-            return Err(self.unexpected("etcd's config file cannot be read"));
-        };
-        let text = settings_text::edit(&file.text, new).map_err(|error| self.unexpected(error))?;
-        let Some((mount, path)) = &file.mount else {
-            return Err(self.unexpected("etcd's config file is in the container's own layer"));
-        };
-        if text == file.text {
-            return Ok(());
-        }
-        let program = self.program().await.map_err(|why| self.unexpected(why))?;
-        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
-        data::replace_settings_file(&runner, path, &text, stamp).await?;
-        Ok(())
     }
 }
 

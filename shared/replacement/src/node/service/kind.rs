@@ -7,7 +7,7 @@ use diagnosis::model::{Distribution, ProcessKind};
 use diagnosis::rules::member_health;
 
 use super::control::UnitControl;
-use super::manager::ServiceManager;
+use super::service_type::ServiceManager;
 use crate::node::{MemberManager, NodeKind, Opening};
 
 /// A member that a systemd unit runs, on a node reached with `--ssh` or `--via local`.

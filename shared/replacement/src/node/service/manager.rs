@@ -1,38 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::cell::{Cell, OnceCell};
-
 use async_trait::async_trait;
 use base::shell::{join, quote};
 use cluster::access::{file_tail, pod_logs};
 use cluster::systemd::GUARD_DROP_IN;
-use diagnosis::model::{Distribution, Version};
+use diagnosis::model::Distribution;
 use serde_json::json;
 
-use super::control::UnitControl;
 use super::drop_ins::{self, NewFile};
 use super::rancher::{MANIFEST, kept_manifest};
-use super::service_type::{Program, Service};
+use super::service_type::{Program, Service, ServiceManager};
 use crate::node::transport::HelperRunner as _;
 use crate::node::words::is_new;
 use crate::node::{
     Leftover, LeftoverKind, MemberManager, NewStart, NodeError, NodeStep, Watch, data,
 };
 use crate::node_view::{LockHolder, NodeView, RunRecord, Saved};
-
-pub(super) struct ServiceManager {
-    pub control: UnitControl,
-    /// RKE2 or k3s, if the unit runs one of them.
-    pub rancher: Option<Distribution>,
-    /// The target's.
-    pub peer_urls: Vec<String>,
-    /// The hosts of the other voters that were healthy when the command began.
-    pub healthy_peers: Vec<String>,
-    pub aside_dir: Option<String>,
-    pub version: Cell<Option<Version>>,
-    /// The service as it was first read.
-    pub planned: OnceCell<Service>,
-}
 
 #[async_trait(?Send)]
 impl MemberManager for ServiceManager {

@@ -15,8 +15,7 @@ use diagnosis::model::{Distribution, RefusalId};
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};
-use super::manager::ServiceManager;
-use super::service_type::Service;
+use super::service_type::{Service, ServiceManager};
 use crate::node::{NodeError, data};
 use crate::node_view::Obstacle;
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
-use diagnosis::model::{EtcdConfig, Refusal, RefusalId};
+use std::cell::{Cell, OnceCell};
 
+use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
+use diagnosis::model::{Distribution, EtcdConfig, Refusal, RefusalId, Version};
+
+use super::control::UnitControl;
 use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};
-use super::manager::ServiceManager;
 use crate::node::NodeError;
 use crate::node::data::{AsideDir, Places};
 use crate::node::transport::HelperRunner as _;
@@ -43,6 +45,20 @@ impl Service {
         }
         paths
     }
+}
+
+pub(super) struct ServiceManager {
+    pub control: UnitControl,
+    /// RKE2 or k3s, if the unit runs one of them.
+    pub rancher: Option<Distribution>,
+    /// The target's.
+    pub peer_urls: Vec<String>,
+    /// The hosts of the other voters that were healthy when the command began.
+    pub healthy_peers: Vec<String>,
+    pub aside_dir: Option<String>,
+    pub version: Cell<Option<Version>>,
+    /// The service as it was first read.
+    pub planned: OnceCell<Service>,
 }
 
 impl ServiceManager {

@@ -8,9 +8,8 @@ use cluster::systemd::{Source, UnitError};
 use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
 
-use super::manager::ServiceManager;
 use super::rancher::PERMANENT_CONFIG;
-use super::service_type::{Program, Service};
+use super::service_type::{Program, Service, ServiceManager};
 use super::{checks, drop_ins};
 use crate::node::runtime::{restarted_lately, runtime, runtime_text};
 use crate::node::transport::HelperRunner as _;
