@@ -85,7 +85,6 @@ async fn every_step(context: &mut Context<'_>) -> Result<(), Ended> {
     for step in steps::ALL {
         let id = step.id();
         if step.is_done(&context.state, &context.facts, context.options) {
-            context.printer.note(&format!("{id:>11}  nothing to do"));
             continue;
         }
         let began = std::time::Instant::now();
