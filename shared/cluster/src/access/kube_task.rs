@@ -24,13 +24,13 @@ const API_PAUSE: Duration = Duration::from_millis(350);
 pub(super) type Kubernetes = mpsc::UnboundedReceiver<Arrival<KubernetesObservation>>;
 
 /// The API server, and what it told.
-pub(super) type Told = (Arc<KubeTarget>, KubernetesFound);
+pub(super) type DiscoveredNodes = (Arc<KubeTarget>, KubernetesFound);
 
 /// The Kubernetes API being asked while everything else goes on.
 pub(super) struct KubeTask {
     /// The server's address.
     pub server: String,
-    told: JoinHandle<Result<Told, KubeError>>,
+    told: JoinHandle<Result<DiscoveredNodes, KubeError>>,
     /// Since when time counts.
     asked: watch::Receiver<Option<Instant>>,
 }
@@ -63,7 +63,7 @@ impl KubeTask {
     }
 
     /// What it tells, however long that takes.
-    pub async fn told(&mut self) -> Result<Told, KubeError> {
+    pub async fn told(&mut self) -> Result<DiscoveredNodes, KubeError> {
         (&mut self.told).await.unwrap_or_else(|error| {
             Err(KubeError::Other {
                 server: self.server.clone(),
@@ -74,7 +74,7 @@ impl KubeTask {
     }
 
     /// The same, unless it needs longer than the limit; it goes on then.
-    pub async fn within(&mut self, limit: Duration) -> Option<Result<Told, KubeError>> {
+    pub async fn within(&mut self, limit: Duration) -> Option<Result<DiscoveredNodes, KubeError>> {
         match self.began().await {
             Some(began) => timeout_at(began + limit, self.told()).await.ok(),
             // There are no credentials, hence it has ended.

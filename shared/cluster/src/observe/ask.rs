@@ -14,7 +14,7 @@ use super::health_page;
 use super::patient_read::{PATIENCE, first_answer};
 use super::status_alarms::alarms_of;
 use crate::access::Login;
-use crate::access::api::etcdctl::{PodAsker, Told};
+use crate::access::api::etcdctl::{EtcdctlAnswers, PodAsker};
 use crate::etcd::{
     Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust,
     parse_metrics,
@@ -524,7 +524,7 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
 }
 
 /// What etcdctl cannot tell is not asked.
-fn by_etcdctl(told: Told, endpoint: Endpoint) -> Asked {
+fn by_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> Asked {
     fn untold<T>() -> Probe<T> {
         Probe::Skipped {
             reason: "etcdctl in the pod does not report it".to_owned(),

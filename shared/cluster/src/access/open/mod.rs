@@ -18,7 +18,7 @@ use super::context_file::ContextFile;
 use super::disposable::Loopback;
 use super::environment::Environment;
 use super::found::{Access, Arrival, Earlier};
-use super::kube_task::{KubeTask, Kubernetes, Told, missing, ready};
+use super::kube_task::{DiscoveredNodes, KubeTask, Kubernetes, missing, ready};
 
 use super::settings::{follows_context, overridden};
 use super::source::docker::{self, FirstLook};
@@ -158,7 +158,7 @@ struct Opener {
 /// Who tells the nodes.
 enum Nodes {
     /// Kubernetes.
-    Told(Box<Told>),
+    Discovered(Box<DiscoveredNodes>),
     /// An earlier run, with what Kubernetes may still say.
     Earlier(Topology, Option<Kubernetes>),
 }
@@ -288,7 +288,7 @@ impl Opener {
         let tls = local.and_then(|local| local.tls.ok());
         let tls = tls.unwrap_or_else(|| self.tls.clone());
         let (topology, late) = match nodes {
-            Nodes::Told(told) => return self.api_found(*told, tls).await,
+            Nodes::Discovered(told) => return self.api_found(*told, tls).await,
             Nodes::Earlier(topology, late) => (topology, late),
         };
         let way = ApiWay::straight(tls, &self.settings);
@@ -300,7 +300,7 @@ impl Opener {
 
     async fn api_found(
         mut self,
-        (target, found): Told,
+        (target, found): DiscoveredNodes,
         tls: TlsMaterial,
     ) -> Result<Access, ShownError> {
         let seeds = kubernetes::endpoints(&found);
@@ -344,7 +344,7 @@ impl Opener {
             });
         }
         Ok(match self.nodes(self.settings.dial_timeout).await? {
-            Nodes::Told(told) => KnownNodes {
+            Nodes::Discovered(told) => KnownNodes {
                 nodes: kubernetes::node_addresses(&told.1),
                 kubernetes: Some(ready(Arrival::Found(told.1.observation))),
                 cached: None,
@@ -374,14 +374,14 @@ impl Opener {
         let Some(topology) = cached else {
             // Nothing else tells the nodes: a slow server is waited for.
             let told = task.told().await.map_err(without_nodes)?;
-            return Ok(Nodes::Told(Box::new(told)));
+            return Ok(Nodes::Discovered(Box::new(told)));
         };
         let told = match self.settings.kube.request_timeout {
             Some(_) => Some(task.told().await),
             None => task.within(patience).await,
         };
         let (why, late) = match told {
-            Some(Ok(told)) => return Ok(Nodes::Told(Box::new(told))),
+            Some(Ok(told)) => return Ok(Nodes::Discovered(Box::new(told))),
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
             None => (

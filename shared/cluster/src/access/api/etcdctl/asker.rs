@@ -47,8 +47,8 @@ struct Batch {
     served: Mutex<HashSet<String>>,
 }
 
-/// What etcdctl told of one endpoint.
-pub struct Told {
+/// What etcdctl reports about one endpoint.
+pub struct EtcdctlAnswers {
     /// Status.
     pub status: Probe<Status>,
     /// A linearizable read.
@@ -79,7 +79,7 @@ impl PodAsker {
     }
 
     /// Everything of one endpoint. The commands run at once.
-    pub async fn ask(&self, endpoint: &Endpoint) -> Told {
+    pub async fn ask(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         let list = self.tell(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.state(endpoint), list);
@@ -104,7 +104,7 @@ impl PodAsker {
                 self.tell(endpoint, command, json::parse_read).await
             }
         };
-        Told {
+        EtcdctlAnswers {
             status,
             linearizable_read,
             serializable_read,

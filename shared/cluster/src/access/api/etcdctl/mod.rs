@@ -8,7 +8,7 @@ mod failure;
 mod json;
 mod words;
 
-pub use asker::{PodAsker, Told};
+pub use asker::{EtcdctlAnswers, PodAsker};
 pub use failure::failure;
 pub use json::{parse_alarms, parse_hash_kv, parse_member_list, parse_read, parse_status};
 pub use words::Etcdctl;
