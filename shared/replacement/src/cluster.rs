@@ -11,6 +11,7 @@ use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts, open};
 use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
+use diagnosis::view::ClusterView;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
@@ -144,7 +145,7 @@ impl Cluster {
         }
         let strangers = which_cluster::strangers(&observation);
         known.seeds.retain(|seed| !strangers.contains(seed));
-        known.cluster = which_cluster::answering(&observation);
+        known.cluster = ClusterView::new(&observation).answering_cluster();
         known.kubernetes.clone_from(&observation.kubernetes);
         *self.known.borrow_mut() = Some(known);
         Ok(observation)
@@ -162,9 +163,10 @@ impl Cluster {
         let mut patience = Patience::of(SILENCE);
         loop {
             let observation = ask_again(self.settings.clone(), known.clone(), hashes).await?;
-            let (Some(meant), Some(other)) =
-                (known.cluster, which_cluster::answering(&observation))
-            else {
+            let (Some(meant), Some(other)) = (
+                known.cluster,
+                ClusterView::new(&observation).answering_cluster(),
+            ) else {
                 return Ok(observation);
             };
             if other == meant {

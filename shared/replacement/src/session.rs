@@ -13,6 +13,7 @@ use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
 use cluster::access::args::SshArg;
 use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
+use diagnosis::view::ClusterView;
 use jiff::Timestamp;
 
 use super::cluster::Cluster;
@@ -85,7 +86,7 @@ impl Session {
         let cluster = Cluster::new(settings);
         let begun = runs.iter().find(|run| adopt && run.is_called(name));
         let (observation, named, mut found) = look_for(&cluster, name, begun).await?;
-        let cluster_id = which_cluster::answering(&observation);
+        let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(begun) = begun {
             refuse_another_cluster(&begun.member, &begun.cluster, cluster_id)?;
         }
@@ -354,7 +355,7 @@ async fn look_for(
     });
     let meant = match (begun, &found) {
         (Some(run), _) => run.cluster.parse().ok(),
-        (None, Ok((_, found))) => which_cluster::having(&observation, &found.target),
+        (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
         (None, Err(_)) => None,
     };
     let other = meant.filter(|cluster| Some(*cluster) != observation.cluster_id);

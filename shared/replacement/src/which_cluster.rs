@@ -1,39 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which of two clusters on the same nodes is meant. kubespray runs etcd-events beside etcd: the same
-//! machines and engines, other ports and data, perhaps the same member names. The healthier one answers
-//! more and is looked at first, while the member to be replaced is the other one's.
+//! The endpoints of each cluster, where several run on the same nodes.
 
 use cluster::etcd::Endpoint;
-use diagnosis::model::{ClusterId, ListSource, MemberObservation, Observation};
-use diagnosis::view::Target;
-
-/// The cluster that was looked at, where one of its members answered.
-pub fn answering(observation: &Observation) -> Option<ClusterId> {
-    match observation.list_source {
-        ListSource::Linearizable { .. } | ListSource::Serializable { .. } => observation.cluster_id,
-        ListSource::Configuration | ListSource::Cache | ListSource::None => None,
-    }
-}
-
-/// The cluster that has the target, where that is another one than was looked at: one of its other members
-/// answers and lists it. A member that made a cluster of its own by mistake has no other who could.
-pub fn having(observation: &Observation, target: &Target) -> Option<ClusterId> {
-    let is_targets = |url: &String| target.peer_urls.contains(url);
-    let mut listed = observation.listed();
-    if listed.any(|(entry, _)| entry.peer_urls.iter().any(is_targets)) {
-        return None;
-    }
-    let lists_it = |member: &&MemberObservation| {
-        let own = member.header().map(|header| header.member_id);
-        let list = member.member_list.value().map(Vec::as_slice);
-        let mut others = list.unwrap_or_default().iter();
-        others.any(|entry| Some(entry.id) != own && entry.peer_urls.iter().any(is_targets))
-    };
-    let lister = observation.members.iter().find(lists_it)?;
-    let cluster = lister.header()?.cluster_id;
-    (Some(cluster) != observation.cluster_id).then_some(cluster)
-}
+use diagnosis::model::{ClusterId, Observation};
+use diagnosis::view::ClusterView;
 
 /// Where members of a cluster answer.
 pub fn endpoints_of(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {
@@ -45,17 +16,11 @@ pub fn endpoints_of(observation: &Observation, cluster: ClusterId) -> Vec<Endpoi
         .collect()
 }
 
-/// Where members of another whole cluster answer: asked again, they might be taken for this one while it
-/// elects a leader. One that is alone is this cluster's lost member, as a rule.
+/// The endpoints of other clusters. Asked again, they might be taken for this one while it elects a
+/// leader.
 pub fn strangers(observation: &Observation) -> Vec<Endpoint> {
-    let is_whole = |member: &&MemberObservation| {
-        let list = member.member_list.value();
-        list.is_some_and(|list| list.len() > 1)
-    };
-    let whole = observation.members.iter().filter(is_whole);
-    let clusters = whole.filter_map(|member| Some(member.header()?.cluster_id));
-    clusters
-        .filter(|cluster| Some(*cluster) != observation.cluster_id)
+    ClusterView::new(observation)
+        .other_clusters()
         .flat_map(|cluster| endpoints_of(observation, cluster))
         .collect()
 }
@@ -66,8 +31,10 @@ mod tests {
 
     use super::*;
     use crate::tests::made::{dead, healthy, state};
-    use diagnosis::model::{EtcdConfig, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader};
-    use diagnosis::view::{ClusterView, InitialPeers};
+    use diagnosis::model::{
+        EtcdConfig, ListedMember, MemberId, MemberObservation, Probe, ReadProbe, ResponseHeader,
+    };
+    use diagnosis::view::{InitialPeers, Target};
 
     const EVENTS: ClusterId = ClusterId(0xe7);
 
@@ -105,8 +72,14 @@ mod tests {
         let mut both = state(vec![healthy(1), healthy(2), healthy(3)]).observation;
         both.members.push(of_events(1, &[1, 2, 3]));
         both.members.push(of_events(3, &[1, 2, 3]));
-        assert_eq!(having(&both, &target(2382)), Some(EVENTS));
-        assert_eq!(having(&both, &target(2380)), None);
+        assert_eq!(
+            ClusterView::new(&both).other_cluster_of(&target(2382)),
+            Some(EVENTS)
+        );
+        assert_eq!(
+            ClusterView::new(&both).other_cluster_of(&target(2380)),
+            None
+        );
         let endpoints = endpoints_of(&both, EVENTS).into_iter();
         let endpoints: Vec<String> = endpoints.map(|e| e.to_string()).collect();
         assert_eq!(
@@ -121,7 +94,10 @@ mod tests {
     fn a_cluster_of_the_target_alone_is_not_where_it_belongs() {
         let mut lost = state(vec![healthy(1), healthy(3)]).observation;
         lost.members.push(of_events(2, &[2]));
-        assert_eq!(having(&lost, &target(2382)), None);
+        assert_eq!(
+            ClusterView::new(&lost).other_cluster_of(&target(2382)),
+            None
+        );
         assert_eq!(strangers(&lost), []);
     }
 

@@ -2,6 +2,7 @@
 
 //! The one view of a cluster from which both health's advice and replace's plan are derived.
 
+mod clusters;
 mod etcd_ids;
 mod hashes;
 pub(crate) mod health;
