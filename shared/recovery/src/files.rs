@@ -154,7 +154,7 @@ impl MemberFiles {
     }
 
     /// Makes the next refresh copy the end of the log, which a coarse timestamp may show as unchanged.
-    pub fn forget_last_segment(&mut self) {
+    pub(crate) fn forget_last_segment(&mut self) {
         self.listing.pop_last();
     }
 

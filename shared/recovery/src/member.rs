@@ -53,7 +53,7 @@ impl Node {
         }
     }
 
-    pub fn is_locked_by(&self, run: &str) -> bool {
+    pub(crate) fn is_locked_by(&self, run: &str) -> bool {
         self.view.lock.as_ref().is_some_and(|lock| lock.run == run)
     }
 }

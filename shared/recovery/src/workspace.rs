@@ -44,7 +44,7 @@ impl Workspace {
         }
     }
 
-    pub fn scratch_path(&self, name: &str) -> String {
+    pub(crate) fn scratch_path(&self, name: &str) -> String {
         format!("{}/{name}", self.scratch)
     }
 
@@ -84,7 +84,7 @@ impl Workspace {
         Ok(files)
     }
 
-    pub async fn log_modified(&self) -> Result<Option<Timestamp>, ShownError> {
+    pub(crate) async fn log_modified(&self) -> Result<Option<Timestamp>, ShownError> {
         let files = self.files(&self.places.wal()).await?.into_iter();
         let segments = files.filter(|(name, _)| name.ends_with(".wal"));
         Ok(segments.map(|(_, metadata)| metadata.modified()).max())
@@ -110,7 +110,7 @@ impl Workspace {
         result.map_err(|error| self.error(&format!("run `{}`", command.join(" ")), error))
     }
 
-    pub async fn remove_scratch(&self) -> Result<(), ShownError> {
+    pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
         self.helper(&["remove-aside", &self.scratch]).await
     }
 

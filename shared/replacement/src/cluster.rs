@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Whether that one answered.
-    pub fn has_api_server(&self) -> bool {
+    pub(crate) fn has_api_server(&self) -> bool {
         let known = self.known.borrow();
         let kubernetes = known.as_ref().and_then(|known| known.kubernetes.as_ref());
         kubernetes.is_some_and(|kubernetes| kubernetes.reachable == Some(Ok(())))
@@ -186,7 +186,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`observe_members`](Self::observe_members).
-    pub async fn observe_patiently(&self) -> Result<Observation, ShownError> {
+    pub(crate) async fn observe_patiently(&self) -> Result<Observation, ShownError> {
         let known = self.known.borrow().clone();
         let Some(known) = known else {
             return self.observe_fully().await;

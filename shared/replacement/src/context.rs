@@ -103,7 +103,7 @@ impl Context<'_> {
     }
 
     /// Looks, HashKV included.
-    pub async fn look_with_hashes(&mut self) -> Result<(), StepFailure> {
+    pub(crate) async fn look_with_hashes(&mut self) -> Result<(), StepFailure> {
         self.look_at(true).await
     }
 
@@ -115,7 +115,7 @@ impl Context<'_> {
 
     /// The same without HashKV: every member reads its whole database for that, and no refusal is
     /// checked after this look.
-    pub async fn look_at_effect(&mut self) -> Result<(), StepFailure> {
+    pub(crate) async fn look_at_effect(&mut self) -> Result<(), StepFailure> {
         self.node.look_afresh();
         self.look_at(false).await
     }
@@ -164,7 +164,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// The journal cannot be written.
-    pub fn begin_again_if_needed(&mut self) -> Result<(), StepFailure> {
+    pub(crate) fn begin_again_if_needed(&mut self) -> Result<(), StepFailure> {
         let Some(id) = self.state.id_to_remove() else {
             return Ok(());
         };
@@ -225,7 +225,7 @@ impl Context<'_> {
     }
 
     /// All refusals that stand, as a failure.
-    pub fn refuse_if_needed(&self) -> Result<(), StepFailure> {
+    pub(crate) fn refuse_if_needed(&self) -> Result<(), StepFailure> {
         let standing: Vec<Refusal> = refusals::check(&self.state, self.options)
             .into_iter()
             .filter(|refusal| !refusal.overridden)
@@ -253,7 +253,7 @@ impl Context<'_> {
     }
 
     /// The endpoint of a healthy member, another one at each turn.
-    pub fn survivor_endpoint(&self) -> Result<String, StepFailure> {
+    pub(crate) fn survivor_endpoint(&self) -> Result<String, StepFailure> {
         self.endpoint_at(self.turn)
     }
 
@@ -337,7 +337,7 @@ impl Context<'_> {
     /// The member list that is current: a linearizable read on an endpoint, then its list, then
     /// every survivor's compared with it. 3.4 answers the list from its own memory even when it
     /// is cut off, so the read before it is what makes it current.
-    pub async fn current_list(&self) -> Result<Vec<ListedMember>, StepFailure> {
+    pub(crate) async fn current_list(&self) -> Result<Vec<ListedMember>, StepFailure> {
         let client = self.survivor().await?;
         let read = client.read(false).await?;
         if Some(read.header.cluster_id) != self.state.observation.cluster_id {

@@ -16,7 +16,7 @@ use super::node_view::LockHolder;
 pub const KEY: &str = "kubectl-etcd.io/replace/lock";
 
 /// How long the lock outlives a tool that was killed.
-pub const TIME_TO_LIVE: Duration = Duration::from_secs(30);
+pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 
 /// Who holds it, by a linearizable read.
 ///

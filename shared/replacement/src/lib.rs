@@ -11,7 +11,7 @@ mod context;
 pub mod etcd_lock;
 pub mod journal;
 mod last_words;
-pub mod lease;
+mod lease;
 mod locks;
 pub mod node;
 pub mod node_view;

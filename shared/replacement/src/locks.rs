@@ -37,7 +37,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// Another run has them, or another process works on this one and may be alive.
-    pub async fn take_locks(&mut self) -> Result<(), StepFailure> {
+    pub(crate) async fn take_locks(&mut self) -> Result<(), StepFailure> {
         if self.facts.locked {
             return Ok(());
         }
@@ -50,7 +50,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// As [`take_locks`](Self::take_locks).
-    pub async fn take_locks_to_put_back(&mut self) -> Result<(), StepFailure> {
+    pub(crate) async fn take_locks_to_put_back(&mut self) -> Result<(), StepFailure> {
         if self.facts.locked {
             return Ok(());
         }
@@ -150,7 +150,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// Nothing else would keep others out, or it is another error.
-    pub fn unless_full(&self, written: Result<(), NodeError>) -> Result<(), StepFailure> {
+    pub(crate) fn unless_full(&self, written: Result<(), NodeError>) -> Result<(), StepFailure> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
                 self.printer.warning(&format!(
@@ -186,7 +186,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// [`StepFailure::LockLost`], the user's wish to stop, or nobody could be asked.
-    pub async fn still_ours(&self) -> Result<(), StepFailure> {
+    pub(crate) async fn still_ours(&self) -> Result<(), StepFailure> {
         self.stopped()?;
         self.ask_whose(true).await
     }
@@ -234,7 +234,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// [`StepFailure::LockLost`].
-    pub async fn refuse_if_lost(&self) -> Result<(), StepFailure> {
+    pub(crate) async fn refuse_if_lost(&self) -> Result<(), StepFailure> {
         let asked = if self.state.survivors().is_empty() {
             self.still_ours_on_node().await
         } else {
@@ -273,7 +273,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// It is there and cannot be removed.
-    pub async fn release_cluster_lock(&self) -> Result<(), StepFailure> {
+    pub(crate) async fn release_cluster_lock(&self) -> Result<(), StepFailure> {
         let client = self.survivor().await?;
         let is_ours = |holder: &LockHolder| {
             holder.run == self.run

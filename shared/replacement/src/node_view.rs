@@ -197,7 +197,7 @@ impl LockHolder {
 impl DataView {
     /// Whether something that was set aside beside the data, under `since` or later, has yet to go to the
     /// folder of `--aside-dir`. (Stamps sort by time.)
-    pub fn waits_to_leave(&self, since: &str) -> bool {
+    pub(crate) fn waits_to_leave(&self, since: &str) -> bool {
         let is_of_run = |path: &String| {
             let stamp = path.rsplit_once(".before-").map(|(_, stamp)| stamp);
             stamp.is_some_and(|stamp| stamp >= since)
@@ -208,7 +208,7 @@ impl DataView {
 
 impl NodeView {
     /// The id of the cluster that a start with `new` and these settings would make.
-    pub fn own_bootstrap_cluster(&self) -> Option<ClusterId> {
+    pub(crate) fn own_bootstrap_cluster(&self) -> Option<ClusterId> {
         bootstrap_ids(&self.settings).map(|ids| ids.cluster)
     }
 }

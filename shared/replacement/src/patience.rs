@@ -26,7 +26,7 @@ impl Patience {
     }
 
     /// Whether to try once more.
-    pub fn lasts(&mut self) -> bool {
+    pub(crate) fn lasts(&mut self) -> bool {
         self.lasts_at(Instant::now())
     }
 

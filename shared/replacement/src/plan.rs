@@ -15,7 +15,7 @@ use super::state::{EntryState, ProcessState, ReplacementState, Target};
 use super::steps::{self, Facts, PlanInput, StepId};
 
 /// Name and version of the plan's JSON shape.
-pub const PLAN_SCHEMA: &str = "kubectl-etcd/replace-plan/v1";
+pub(crate) const PLAN_SCHEMA: &str = "kubectl-etcd/replace-plan/v1";
 
 /// What would be done.
 #[derive(Clone, Debug, PartialEq, Serialize)]

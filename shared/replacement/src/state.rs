@@ -111,7 +111,7 @@ impl ReplacementState {
 
     /// Whether the survivors' data could not be compared and another attempt is worthwhile. A HashKV call
     /// that timed out is not repeated: etcd keeps computing it and delays writes meanwhile.
-    pub fn should_compare_again(&self) -> bool {
+    pub(crate) fn should_compare_again(&self) -> bool {
         let listing = self.listing();
         let mut errors = listing.survivors().filter_map(|m| m.seen.hash_kv.error());
         !listing.survivor_hashes().missing.is_empty()
@@ -124,7 +124,7 @@ impl ReplacementState {
     }
 
     /// What the list says of the target.
-    pub fn entry_state(&self) -> EntryState {
+    pub(crate) fn entry_state(&self) -> EntryState {
         match self.entry() {
             None => EntryState::NotListed,
             Some(entry) if entry.is_started() => EntryState::ListedStarted,
@@ -133,7 +133,7 @@ impl ReplacementState {
     }
 
     /// The target's answers.
-    pub fn target_seen(&self) -> Option<&MemberObservation> {
+    pub(crate) fn target_seen(&self) -> Option<&MemberObservation> {
         Some(self.listing().member()?.seen)
     }
 
@@ -156,7 +156,7 @@ impl ReplacementState {
     }
 
     /// Whether the target runs and takes connections, and no TLS handshake came of them in time.
-    pub fn hangs_in_a_handshake(&self) -> bool {
+    pub(crate) fn hangs_in_a_handshake(&self) -> bool {
         let seen = self.target_seen();
         let error = seen.and_then(|seen| seen.linearizable_read.error());
         self.node.runtime == RuntimeState::Running
@@ -179,7 +179,7 @@ impl ReplacementState {
     }
 
     /// Whether the data belongs to the present entry: then it is the new member's and stays.
-    pub fn data_is_the_entrys(&self) -> bool {
+    pub(crate) fn data_is_the_entrys(&self) -> bool {
         match (self.entry(), self.node.data.identity) {
             (Some(entry), Some(identity)) => {
                 identity.member == entry.id && Some(identity.cluster) == self.observation.cluster_id
@@ -189,13 +189,13 @@ impl ReplacementState {
     }
 
     /// Whether the old data has left and what is there is the new member's.
-    pub fn old_data_has_left(&self) -> bool {
+    pub(crate) fn old_data_has_left(&self) -> bool {
         self.id_to_remove().is_none() && self.data_is_the_entrys()
     }
 
     /// The id that has to go: the target's entry, unless that entry is already the new one and can
     /// go on.
-    pub fn id_to_remove(&self) -> Option<MemberId> {
+    pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
         if !entry.is_started() || (self.entry_is_ours() && self.can_go_on(entry)) {
             return None;
@@ -233,7 +233,7 @@ impl ReplacementState {
 
     /// Whether the entry was added by this replacement: it is not the one that it set out to
     /// remove.
-    pub fn entry_is_ours(&self) -> bool {
+    pub(crate) fn entry_is_ours(&self) -> bool {
         match (self.entry(), &self.earlier) {
             (Some(entry), Some(earlier)) => {
                 earlier.old_id.is_some_and(|old| old != entry.id)
@@ -257,7 +257,7 @@ impl ReplacementState {
 
     /// The voters beside the target that a person has to bring back: one that answers without a quorum lives,
     /// and where nobody answers it may be the way from here, so that only those count which are known to be down.
-    pub fn to_bring_back(&self) -> Vec<MemberView<'_>> {
+    pub(crate) fn to_bring_back(&self) -> Vec<MemberView<'_>> {
         let is_silent = |peer: &MemberView<'_>| peer.seen.status.value().is_none();
         let is_seen = !self.view().members.iter().all(is_silent);
         let mut down = self.others();
@@ -280,7 +280,7 @@ impl ReplacementState {
 
     /// Whether the process definition is already the one of the new start: `existing`, the live
     /// list, and nothing of what must not come along.
-    pub fn definition_is_new(&self) -> bool {
+    pub(crate) fn definition_is_new(&self) -> bool {
         let parts = |text: &str| {
             let mut parts: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
             parts.sort();
@@ -298,14 +298,14 @@ impl ReplacementState {
 
     /// Whether the target is past the add: its entry is there to be joined (or is joined), and no
     /// old data is in its way.
-    pub fn is_joining(&self) -> bool {
+    pub(crate) fn is_joining(&self) -> bool {
         (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()
             && (self.data_is_clear() || self.data_is_the_entrys())
     }
 
     /// Whether the process is, or will be at its next start, the member that the entry waits for.
-    pub fn starts_as_it_should(&self) -> bool {
+    pub(crate) fn starts_as_it_should(&self) -> bool {
         let state = self.process_state();
         self.is_joining()
             && state != ProcessState::RunningForeign
@@ -314,7 +314,7 @@ impl ReplacementState {
     }
 
     /// Whether no data is in the new member's way.
-    pub fn data_is_clear(&self) -> bool {
+    pub(crate) fn data_is_clear(&self) -> bool {
         let data = &self.node.data;
         if data.in_container_layer {
             // It stays with the old container; the new one begins empty.

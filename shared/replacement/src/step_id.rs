@@ -34,7 +34,7 @@ pub enum StepId {
 
 impl StepId {
     /// Whether everything up to and including this step can be taken back to "as before".
-    pub fn is_reversible(self) -> bool {
+    pub(crate) fn is_reversible(self) -> bool {
         self <= Self::Stop
     }
 }

@@ -14,7 +14,7 @@ impl StopFlag {
     }
 
     /// Whether to stop.
-    pub fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.get()
     }
 }

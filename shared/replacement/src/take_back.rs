@@ -13,7 +13,7 @@ use diagnosis::model::RefusalId;
 impl Context<'_> {
     /// Whether nothing that lasts was done yet: the old member is still listed; or, where there was
     /// none to remove, its data was not touched.
-    pub fn can_be_put_back(&self) -> bool {
+    pub(crate) fn can_be_put_back(&self) -> bool {
         let is_untouched = self.facts.furthest < Some(StepId::SetAside);
         let Some(old) = self.old_id else {
             return is_untouched;

@@ -17,7 +17,7 @@ use crate::node_view::Saved;
 /// File name of the journal proper.
 pub const JOURNAL: &str = "journal.jsonl";
 /// File name of the saved definition.
-pub const DEFINITION: &str = "definition.json";
+pub(crate) const DEFINITION: &str = "definition.json";
 /// The script that makes the process as it was.
 pub const RESCUE_BEFORE: &str = "rescue-before.sh";
 /// The script that makes it as it will be.
@@ -194,7 +194,7 @@ impl Journal {
     ///
     /// # Errors
     /// They cannot be renamed.
-    pub fn keep_earlier_definition(&self, stamp: &str) -> Result<(), JournalError> {
+    pub(crate) fn keep_earlier_definition(&self, stamp: &str) -> Result<(), JournalError> {
         for name in [DEFINITION, RESCUE_BEFORE, RESCUE_AFTER] {
             let path = self.folder.join(name);
             match fs::rename(&path, self.folder.join(format!("{name}.before-{stamp}"))) {

@@ -86,7 +86,7 @@ pub fn parse(text: &str) -> Vec<Entry> {
 
 impl Run {
     /// From a journal's entries; `None` where the beginning is missing.
-    pub fn from_entries(folder: &Path, entries: &[Entry]) -> Option<Self> {
+    pub(crate) fn from_entries(folder: &Path, entries: &[Entry]) -> Option<Self> {
         let mut known = Self {
             folder: folder.to_owned(),
             ..Self::default()

@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Ports of 127.0.0.1 that nothing listens on now.
-pub fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
+pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<_, _>>()?;
@@ -65,7 +65,11 @@ pub fn settings(
 }
 
 /// Makes the network and the members' volumes.
-pub async fn make_room(engine: &Engine, id: &str, members: usize) -> Result<(), RehearsalError> {
+pub(crate) async fn make_room(
+    engine: &Engine,
+    id: &str,
+    members: usize,
+) -> Result<(), RehearsalError> {
     let label = (names::LABEL, id);
     engine.create_network(&names::network(id), label).await?;
     for number in 1..=members {

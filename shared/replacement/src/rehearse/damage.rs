@@ -24,7 +24,7 @@ const LARGEST_PAGE: u32 = 1 << 16;
 ///
 /// # Errors
 /// It cannot be read or written, or it is none in which this can be done.
-pub fn refer_twice(path: &Path, offset: u64) -> io::Result<()> {
+pub(crate) fn refer_twice(path: &Path, offset: u64) -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
     let root = database.bucket(b"key")?;

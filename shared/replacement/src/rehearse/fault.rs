@@ -22,7 +22,7 @@ const GRACE: Duration = Duration::from_secs(30);
 
 /// Breaks a member as the incident did, and waits until it crash-loops. Returns the size of its
 /// database.
-pub async fn break_member(
+pub(crate) async fn break_member(
     engine: &Engine,
     container: &str,
     folder: &Path,

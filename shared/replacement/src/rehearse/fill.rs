@@ -39,7 +39,10 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 /// Writes further keys until it is dropped, and records those that were acknowledged.
-pub async fn keep_writing(client: &EtcdClient, acknowledged: &mut Vec<Vec<u8>>) -> Infallible {
+pub(crate) async fn keep_writing(
+    client: &EtcdClient,
+    acknowledged: &mut Vec<Vec<u8>>,
+) -> Infallible {
     loop {
         let key = key(KEYS + acknowledged.len());
         if client

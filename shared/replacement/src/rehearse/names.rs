@@ -32,6 +32,6 @@ pub fn member(id: &str, number: usize) -> String {
 }
 
 /// The volume that the snapshot lies on while it is restored.
-pub fn snapshot_volume(id: &str) -> String {
+pub(crate) fn snapshot_volume(id: &str) -> String {
     format!("{}snapshot", prefix(id))
 }

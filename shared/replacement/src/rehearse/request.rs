@@ -9,7 +9,7 @@ pub const VOLUME: &str = "/var/lib/kubectl-etcd-rehearsal";
 /// Its data folder: below the mount, so that a restored one can be made there.
 pub const DATA_DIR: &str = "/var/lib/kubectl-etcd-rehearsal/etcd";
 /// Where the snapshot's volume is.
-pub const SNAPSHOT_VOLUME: &str = "/kubectl-etcd-snapshot";
+pub(crate) const SNAPSHOT_VOLUME: &str = "/kubectl-etcd-snapshot";
 /// The ports inside the network, etcd's own.
 const CLIENT: u16 = 2379;
 const PEER: u16 = 2380;

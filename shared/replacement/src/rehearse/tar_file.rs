@@ -19,7 +19,7 @@ pub const DEADLINE: Duration = Duration::from_secs(1800);
 const BLOCK_BYTES: u64 = 512;
 
 /// A tar of one file, made while it is read.
-pub fn of_file(
+pub(crate) fn of_file(
     path: &Path,
     name: &str,
 ) -> io::Result<impl Stream<Item = io::Result<Bytes>> + Send + use<>> {
@@ -76,7 +76,7 @@ pub async fn fetch(
 }
 
 /// Where the one file of a tar begins in it, and its size.
-pub fn place_of_file(tar: &Path) -> io::Result<(u64, u64)> {
+pub(crate) fn place_of_file(tar: &Path) -> io::Result<(u64, u64)> {
     let mut archive = tar::Archive::new(File::open(tar)?);
     let entry = archive
         .entries()?

@@ -4,7 +4,7 @@ use super::report::StepTime;
 use crate::journal::{Entry, Event};
 
 /// What each step took, by the journal: from its beginning to its end.
-pub fn timings(entries: &[Entry]) -> Vec<StepTime> {
+pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
     let mut found = Vec::new();
     let mut begun = None;
     for entry in entries {

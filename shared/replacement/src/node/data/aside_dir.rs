@@ -22,13 +22,13 @@ impl AsideDir {
     }
 
     /// What the node itself calls a path that the helper sees here.
-    pub fn named_on_node(&self, path: &str) -> String {
+    pub(crate) fn named_on_node(&self, path: &str) -> String {
         let rest = path.strip_prefix(&self.path).unwrap_or_default();
         format!("{}{rest}", self.on_node)
     }
 
     /// Whether it is the data folder, or lies in it.
-    pub fn is_inside_data(&self) -> bool {
+    pub(crate) fn is_inside_data(&self) -> bool {
         let rest = self.on_node.strip_prefix(&self.origin);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }

@@ -45,7 +45,7 @@ pub async fn write_lock(
 }
 
 /// Who wrote a lock file; one that cannot be read is still a lock.
-pub fn read_lock(bytes: &[u8]) -> LockHolder {
+pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
     serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
         who: "an unknown user".to_owned(),

@@ -18,10 +18,10 @@ pub fn aside(path: &str, stamp: &str) -> String {
 /// What the folders of a member are called in a copy: those of [`Places::to_set_aside`], in that order.
 ///
 /// [`Places::to_set_aside`]: super::Places::to_set_aside
-pub const IN_COPY: [&str; 2] = ["member", "wal"];
+pub(crate) const IN_COPY: [&str; 2] = ["member", "wal"];
 
 /// What the name of a copy ends with while it is not finished.
-pub const PARTIAL: &str = ".partial";
+pub(crate) const PARTIAL: &str = ".partial";
 
 /// File name of the copy of what was set aside under a stamp.
 pub fn copy(stamp: &str) -> String {
@@ -35,7 +35,7 @@ pub fn is_copy(name: &str) -> bool {
 }
 
 /// The stamp under which `path` was set aside as `aside`; none where that is something else.
-pub fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
+pub(crate) fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
     let stamp = aside.strip_prefix(path)?.strip_prefix(".before-")?;
     is_stamp(stamp).then_some(stamp)
 }

@@ -104,14 +104,14 @@ impl Places {
     }
 
     /// What has to be set aside: `member/`, and a separate WAL.
-    pub fn to_set_aside(&self) -> Vec<String> {
+    pub(crate) fn to_set_aside(&self) -> Vec<String> {
         std::iter::once(self.member())
             .chain(self.wal_dir.clone())
             .collect()
     }
 
     /// Names the data folder by another path that leads to it, and a WAL inside it with it.
-    pub fn move_data_dir(&mut self, to: String) {
+    pub(crate) fn move_data_dir(&mut self, to: String) {
         let inside = format!("{}/", self.data_dir);
         if let Some(wal) = &mut self.wal_dir
             && let Some(rest) = wal.strip_prefix(&inside)
@@ -122,7 +122,7 @@ impl Places {
     }
 
     /// The folder above a separate WAL.
-    pub fn wal_parent(&self) -> Option<String> {
+    pub(crate) fn wal_parent(&self) -> Option<String> {
         let wal = self.wal_dir.as_deref()?;
         let parent = wal.rsplit_once('/').map_or("/", |(parent, _)| parent);
         Some(if parent.is_empty() { "/" } else { parent }.to_owned())

@@ -36,7 +36,7 @@ pub fn request(source: &Source, new: &NewStart) -> Result<Request, NotEditable> 
 ///
 /// # Errors
 /// The inspect is not whole.
-pub fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
+pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
     whole(&source.container)?;
     let mut request = Request::from_source(source);
     request.keep_volumes();
@@ -47,7 +47,7 @@ pub fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
 ///
 /// # Errors
 /// The definition is not one that can be changed.
-pub fn editable(inspect: &Value) -> Result<(), NotEditable> {
+pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
     whole(inspect)?;
     let mut source = Source {
         container: inspect.clone(),

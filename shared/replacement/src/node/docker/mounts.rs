@@ -67,7 +67,7 @@ pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
 
 /// The mounts that a member's files lie on, each once; none where they are in the container's own
 /// layer.
-pub fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
+pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
     let mut found: Vec<&Mount> = Vec::new();
     for path in places.to_set_aside() {
         // A mount at the path itself must be seen as a mount point: its parent's is needed.
@@ -83,7 +83,7 @@ pub fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
 }
 
 /// Where the folder of `--aside-dir` is mounted in the helper's container.
-pub const ASIDE: &str = "/.kubectl-etcd-aside";
+pub(crate) const ASIDE: &str = "/.kubectl-etcd-aside";
 
 /// What the helper sees: the data's mounts, those that etcd's certificates lie on, to be read only, and
 /// the folder of `--aside-dir`.
@@ -143,7 +143,7 @@ impl Mount {
     }
 
     /// Whether it is mounted somewhere below `folder`.
-    pub fn is_inside(&self, folder: &str) -> bool {
+    pub(crate) fn is_inside(&self, folder: &str) -> bool {
         is_below(&self.destination, folder)
             && self.destination.trim_end_matches('/') != folder.trim_end_matches('/')
     }

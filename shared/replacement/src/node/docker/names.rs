@@ -7,7 +7,7 @@ use containers::docker::recreate::parse_kept;
 
 /// The name for the old container. An interrupted run may have used the usual one: `all_kept` are the names that
 /// are taken.
-pub fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
+pub(crate) fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
     let name = kept(container, stamp);
     if all_kept.contains(&name) {
         return kept(container, now);

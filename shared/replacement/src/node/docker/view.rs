@@ -105,7 +105,7 @@ fn is_held(inspect: &Value, now: Timestamp) -> bool {
 }
 
 /// The program that is etcd in this container.
-pub fn etcd_program(inspect: &Value) -> String {
+pub(crate) fn etcd_program(inspect: &Value) -> String {
     let is_etcd = |word: &str| word.rsplit('/').next() == Some("etcd");
     let path = inspect["Path"].as_str().unwrap_or_default();
     if is_etcd(path) {

@@ -97,7 +97,7 @@ impl UnitControl {
     }
 
     /// A shell command for the node, as the operator would type it where the plugin runs.
-    pub fn for_operator(&self, command: &str) -> String {
+    pub(crate) fn for_operator(&self, command: &str) -> String {
         let sudo = match self.machine().is_local() {
             true => "sudo".to_owned(),
             false => join(["ssh", self.machine().name(), "sudo"]),
@@ -170,7 +170,7 @@ impl UnitControl {
     }
 
     /// A kube-apiserver unit with `Requires=etcd.service` keeps running with this job mode.
-    pub fn stop_command(&self) -> [&str; 4] {
+    pub(crate) fn stop_command(&self) -> [&str; 4] {
         [
             "systemctl",
             "stop",

@@ -29,11 +29,11 @@ pub(super) struct Service {
 }
 
 impl Service {
-    pub fn is_guarded(&self) -> bool {
+    pub(crate) fn is_guarded(&self) -> bool {
         self.unit.has_drop_in(GUARD_DROP_IN)
     }
 
-    pub fn is_set_to_join(&self) -> bool {
+    pub(crate) fn is_set_to_join(&self) -> bool {
         self.unit.has_drop_in(JOIN_DROP_IN)
     }
 

@@ -49,7 +49,7 @@ impl ControlPlane<'_> {
     }
 
     /// Restarts the kubelet if its API server is waiting out a back-off, which lasts up to five minutes.
-    pub async fn end_back_off(&self) {
+    pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
             let runs = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;

@@ -8,23 +8,23 @@ use crate::node::data::names::is_stamp;
 pub const FOLDER: &str = "/etc/kubernetes/manifests";
 
 /// kubeadm's configuration directory. It holds the cluster's CA key, so no helper pod mounts it.
-pub const ABOVE: &str = "/etc/kubernetes";
+pub(crate) const ABOVE: &str = "/etc/kubernetes";
 
 /// Where the tool keeps manifests: beside the kubelet's folder, never in it, for the kubelet runs
 /// whatever lies there.
 pub const KEPT: &str = "/etc/kubernetes/kubectl-etcd";
 
 /// How the node's kubelet finds an API server (kubernetes cmd/kubeadm/app/constants/constants.go).
-pub const KUBELET: &str = "/etc/kubernetes/kubelet.conf";
+pub(crate) const KUBELET: &str = "/etc/kubernetes/kubelet.conf";
 
 /// The node's own names for machines: a kubelet gives them to each pod in the node's network.
-pub const HOSTS: &str = "/etc/hosts";
+pub(crate) const HOSTS: &str = "/etc/hosts";
 
 /// The file that kubeadm writes.
 pub const FILE: &str = "etcd.yaml";
 
 /// The manifest in the kubelet's folder.
-pub fn of_kubelet(file: &str) -> String {
+pub(crate) fn of_kubelet(file: &str) -> String {
     format!("{FOLDER}/{file}")
 }
 

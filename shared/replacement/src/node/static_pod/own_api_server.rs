@@ -33,7 +33,7 @@ pub struct ApiServers {
 
 impl ApiServers {
     /// Whether the kubelet loses its API server when the member on this node stops.
-    pub async fn kubelet_fails_with(&self, node: &str) -> bool {
+    pub(crate) async fn kubelet_fails_with(&self, node: &str) -> bool {
         let node = NodeObservation {
             name: node.to_owned(),
             addresses: self.own.address.iter().cloned().collect(),
@@ -110,7 +110,7 @@ impl OwnApiServer {
 }
 
 /// The API server that a kubeconfig's text names, by its current context where it has several.
-pub fn server_in(kubeconfig: &str) -> Option<String> {
+pub(crate) fn server_in(kubeconfig: &str) -> Option<String> {
     let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
     let current = config.current_context.as_ref();
     let context = config.contexts.iter().find(|c| Some(&c.name) == current);

@@ -149,7 +149,7 @@ impl PodWatch for MirrorPod {
 }
 
 /// Fails with the kubelet's reason unless the node is Ready.
-pub fn node_readiness(node: &Node) -> Result<(), String> {
+pub(crate) fn node_readiness(node: &Node) -> Result<(), String> {
     let mut conditions = node
         .status
         .iter()

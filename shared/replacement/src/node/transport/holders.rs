@@ -14,10 +14,10 @@ use crate::node::NodeError;
 pub const PROGRAMS: [&str; 2] = [PROGRAM, HELPER_NAME];
 
 /// The words that look for them.
-pub const LOOK: [&str; 3] = ["holders", PROGRAMS[0], PROGRAMS[1]];
+pub(crate) const LOOK: [&str; 3] = ["holders", PROGRAMS[0], PROGRAMS[1]];
 
 /// Whether there is one, by the lines of these words.
-pub fn are_there(lines: &[Outcome]) -> bool {
+pub(crate) fn are_there(lines: &[Outcome]) -> bool {
     let found = |line: &Outcome| matches!(line, Outcome::Holders { found: 1.. });
     lines.iter().any(found)
 }

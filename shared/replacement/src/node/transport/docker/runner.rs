@@ -149,7 +149,7 @@ impl DockerRunner<'_> {
     }
 
     /// Makes sure that the next request finds its container ready.
-    pub async fn get_ready(&self) -> Result<(), NodeError> {
+    pub(crate) async fn get_ready(&self) -> Result<(), NodeError> {
         let session = self.begin("serve").await?;
         self.sessions.put(session).await;
         Ok(())

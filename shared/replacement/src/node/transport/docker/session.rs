@@ -101,7 +101,7 @@ impl Sessions {
 }
 
 /// Removes the container of a session that did not answer: what it is at must not go on.
-pub async fn give_up(engine: &Engine, session: Session) {
+pub(crate) async fn give_up(engine: &Engine, session: Session) {
     // The cause is worth more than a failing clean-up's, which the end of the program repeats.
     let _ = live::remove(engine, &session.name).await;
 }
