@@ -110,11 +110,13 @@ fn failed(
     if member.listed.as_ref().is_some_and(|l| !l.is_started()) {
         return unhealthy("was added and never started");
     }
+    // The Kubernetes API keeps a pod's last status after its machine is gone.
+    let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
     match error.kind {
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => unknown("is unreachable"),
         // etcd opens its ports before its database, so each failing start accepts connections briefly.
         ProbeErrorKind::HandshakeTimeout | ProbeErrorKind::Other
-            if process_state(member) == Some(ProcessState::Restarting) =>
+            if is_seen_on_node && process_state(member) == Some(ProcessState::Restarting) =>
         {
             unhealthy("is in a crash loop")
         }
