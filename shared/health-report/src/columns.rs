@@ -64,11 +64,11 @@ fn narrow(seen: &MemberObservation, judged: &MemberAssessment) -> Vec<String> {
 pub(crate) fn status_word(seen: &MemberObservation, judged: &MemberAssessment) -> String {
     match (&judged.health, process_state(seen)) {
         (MemberHealth::Healthy, _) => Style::Good.paint("healthy"),
+        (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
         (_, Some(ProcessState::Restarting)) => Style::Bad.paint("CRASH LOOP"),
         (_, Some(ProcessState::Exited)) => Style::Bad.paint("STOPPED"),
         (_, Some(ProcessState::Paused)) => Style::Bad.paint("PAUSED"),
         (_, Some(ProcessState::Created)) => Style::Bad.paint("NOT STARTED"),
-        (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
         (MemberHealth::Unhealthy { .. }, _) => Style::Bad.paint("UNHEALTHY"),
     }
 }
