@@ -125,6 +125,8 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
         "{}",
         report["findings"]
     );
+    let remedy = report["findings"][0]["remedy"].to_string();
+    assert!(remedy.contains("--ssh '{address}'"), "{remedy}");
     let notes = report["observation"]["access"]["notes"].to_string();
     assert!(
         notes.contains("--docker-host ssh://root@{address}"),

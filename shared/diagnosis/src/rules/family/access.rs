@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject};
+use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
+use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// The way from here to etcd.
@@ -157,6 +158,10 @@ fn shared_failure(
     );
     for (member, message) in failing {
         finding = finding.shown_by(member.endpoint(), message);
+    }
+    if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
+        finding.remedy.text += &format!(" Or use the nodes' own certificates over ssh. {SSH_USER}");
+        finding = finding.with_command(view.commands().over_ssh("kubectl etcd-health"));
     }
     Some(finding)
 }
