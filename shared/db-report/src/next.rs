@@ -7,6 +7,10 @@ use etcd_files::{
     WalReport,
 };
 
+/// A plain restore of a snapshot or database loses the writes that are only in the WAL.
+const RECOVER: &str = "if the cluster has no quorum, keep these files and recover it from the data of \
+                       all members: `kubectl etcd-replace recover`";
+
 /// What to do next, by what was found, one sentence each.
 pub fn next_steps(report: &FilesReport) -> Vec<String> {
     let database = report.database.as_ref();
@@ -94,10 +98,7 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
         "if the other members have quorum, replace this member, which keeps a copy of these files: \
              `kubectl etcd-replace node NAME`",
     );
-    step(&format!(
-        "if they do not, or this was the only member, restore the latest good snapshot {}",
-        restore(database, "FILE")
-    ));
+    step(RECOVER);
     let mut kinds = database.faults.iter().map(|fault| &fault.kind);
     if kinds.any(|kind| matches!(kind, FaultKind::Unreadable { .. })) {
         step("the disk reports I/O errors; check `dmesg` and `smartctl -a`, and replace it");
@@ -160,7 +161,9 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
         _ if !is_log_sound => without_sum(database, "member/snap/db"),
         _ => return Vec::new(),
     };
-    let mut steps = vec![step];
+    let is_member = report.files != FilesKind::Snapshot;
+    let mut steps = Vec::from_iter(is_member.then(|| RECOVER.to_owned()));
+    steps.push(step);
     let identity = database.state.as_ref().map(|state| &state.identity);
     let mut alarms = identity.into_iter().flat_map(|identity| &identity.alarms);
     if alarms.any(|alarm| alarm.alarm == AlarmKind::Corrupt) {
@@ -185,7 +188,7 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
 
 fn without_sum(database: &DbReport, file: &str) -> String {
     format!(
-        "if no other member is left, restore this database {}",
+        "if only this database is left, restore it {}",
         restore(database, &format!("{file} --skip-hash-check"))
     )
 }

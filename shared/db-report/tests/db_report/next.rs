@@ -105,6 +105,18 @@ fn the_command_that_restores_is_the_one_of_the_cluster_s_release() {
 }
 
 #[test]
+fn recovery_is_advised_before_a_restore_of_a_members_database() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, bytes) = (dir.path().join("db"), of_version("3.5.0"));
+    for length in [bytes.len(), bytes.len() - 4096] {
+        fs::write(&path, &bytes[..length]).unwrap();
+        let steps = steps(&path);
+        let (before, _) = steps.split_once("`kubectl etcd-replace recover`").unwrap();
+        assert!(!before.contains("snapshot restore"), "{steps}");
+    }
+}
+
+#[test]
 fn a_snapshot_without_its_end_is_not_taken_for_a_member_s_file_alone() {
     let dir = tempfile::tempdir().unwrap();
     for (name, is_said) in [("snapshot.db", true), ("db", false)] {
@@ -113,6 +125,14 @@ fn a_snapshot_without_its_end_is_not_taken_for_a_member_s_file_alone() {
         let steps = steps(&path);
         let says = "if this was saved as a snapshot";
         assert_eq!(steps.contains(says), is_said, "{steps}");
-        assert!(steps.contains("(`etcdctl` up to 3.4)"), "{steps}");
     }
+}
+
+#[test]
+fn both_restore_tools_are_named_if_the_release_is_unknown() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
+    fs::write(&path, database_at(18)).unwrap();
+    let steps = steps(&path);
+    assert!(steps.contains("(`etcdctl` up to 3.4)"), "{steps}");
 }

@@ -14,8 +14,8 @@ signatures:
       causes are disk or memory errors, a power loss, or a known bbolt bug. Keep the old data
       directory for analysis. Running `bbolt surgery` on a copy of the file is the last resort.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#10722"
@@ -41,8 +41,8 @@ signatures:
       A page number in the tree is higher than the highest allocated page. The page that
       contains it is damaged, or the file was truncated or only partly restored.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt tx.go"
@@ -61,8 +61,8 @@ signatures:
       A page that the tree needs is neither branch nor leaf: it was zeroed or overwritten, as
       happens when a write is lost or torn by a power failure.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt tx_check.go"
@@ -80,8 +80,8 @@ signatures:
       Newer bbolt versions compare the number in a page header with the page's position in the file.
       They differ, so another page was written over this one.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt#358"
@@ -107,8 +107,8 @@ signatures:
       The tree and the list of free pages contradict each other. The damage is older than this
       line: it only shows when a write touches the page.
     remedy: >-
-      Compare the members with `etcdctl endpoint hashkv --cluster`. Replace this member while
-      the others have quorum. If it is the only member, restore the latest snapshot.
+      Compare the members with `etcdctl endpoint hashkv --cluster`. Replace this member while the
+      others have quorum. If there is no quorum, use `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#10010"
@@ -129,8 +129,8 @@ signatures:
       files with a stored freelist: old files, or files written by other bbolt programs. Running
       `bbolt surgery freelist abandon` on a copy may repair it.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt freelist.go"
@@ -150,8 +150,8 @@ signatures:
       that it has another file format. `file size too small` means that it was truncated, for
       example by a full disk or an interrupted copy.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd mvcc/backend/backend.go"
@@ -190,8 +190,8 @@ signatures:
       bbolt keeps two copies of its root record. Both failed their checksum, either when the file
       was opened or while it was in use.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt db.go"
@@ -210,8 +210,8 @@ signatures:
     meaning: >-
       bbolt found an invalid page while reading the tree. The file is corrupt.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "bbolt bucket.go"

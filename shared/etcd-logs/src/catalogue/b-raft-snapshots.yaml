@@ -57,8 +57,8 @@ signatures:
       There is no readable .snap file. This is normal on a new member. If a write-ahead log
       exists, the snapshots were lost.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
@@ -75,8 +75,8 @@ signatures:
       The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or lost
       power between writing the two, or the directory was only partly restored.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#11949"
@@ -104,8 +104,8 @@ signatures:
       etcd panicked while loading the raft snapshot at startup. The error gives the cause, often a
       missing .snap.db.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     explained_by: [snap-db-missing, snap-corrupt, disk-ro, perm]
     references:
@@ -156,8 +156,9 @@ signatures:
       There is a write-ahead log but no member/snap/db: part of the data directory was deleted or
       not restored.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot. Do not copy in a db file from another member or backup.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead. Do not copy in a db file from another member or
+      backup.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/bootstrap.go"

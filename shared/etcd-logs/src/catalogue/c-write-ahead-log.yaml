@@ -12,8 +12,8 @@ signatures:
       this record is in the middle of the log. Causes include disk errors and two processes
       writing to the same files. Restoring a snapshot loses all later writes.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd wal/wal.go"
@@ -39,8 +39,8 @@ signatures:
       etcd could not read the WAL at startup. Its automatic repair only removes an incomplete
       last record.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     explained_by: [wal-crc, wal-maxentry, wal-slice, wal-snap, disk-ro, disk-full, perm]
     references:
@@ -123,8 +123,8 @@ signatures:
     meaning: >-
       Entries are missing inside the WAL: it is damaged or partly from another run.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd wal/wal.go"
@@ -141,8 +141,8 @@ signatures:
       The length of a record points past the end of the segment: the WAL is torn or damaged,
       as seen after a full disk.
     remedy: >-
-      Check free disk space. Replace this member while the others have quorum. If it is the only
-      member, restore the latest snapshot.
+      Check free disk space. Replace this member while the others have quorum. If there is no
+      quorum, use `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "k0sproject/k0s#2553"

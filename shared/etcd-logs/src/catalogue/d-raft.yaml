@@ -36,8 +36,8 @@ signatures:
     meaning: >-
       The hard state in the WAL names a commit index that the log does not contain.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#3591"
@@ -75,8 +75,8 @@ signatures:
       etcd 3.7 starts from the latest snapshot record in the WAL, and that record does not list
       the voting members.
     remedy: >-
-      Replace this member while the others have quorum. If it is the only member, restore the
-      latest snapshot.
+      Replace this member while the others have quorum. If there is no quorum, use
+      `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd etcdserver/server.go"

@@ -20,8 +20,8 @@ pub(crate) const LOST: Rule = Rule {
     authority: "raft; etcd FAQ",
     meaning: "etcd rejects writes and linearizable reads, so the Kubernetes API is down. That \
               alone loses no data.",
-    remedy: "Start stopped members with their existing data. Restore from a snapshot only if too \
-             few members have intact data.",
+    remedy: "Start stopped members with their existing data. If too few members have intact \
+             data, use `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 
