@@ -6,7 +6,7 @@ use std::path::Path;
 use base::error::ShownError;
 
 /// How many characters fit into a line of the picture; longer ones are folded as a terminal does.
-const WIDTH: usize = 132;
+pub const WIDTH: usize = 132;
 
 /// Writes what was on the screen as an SVG picture.
 pub fn write(path: &Path, screen: &str) -> Result<(), ShownError> {

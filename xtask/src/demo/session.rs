@@ -8,6 +8,8 @@ use base::error::ShownError;
 use base::shell;
 use cli::output::{Printer, Style};
 
+use super::picture::WIDTH;
+
 pub const HEALTH: &str = "etcd-health";
 pub const REPLACE: &str = "etcd-replace";
 /// The exit code of etcd-health for a degraded cluster or a fatal log.
@@ -130,6 +132,14 @@ impl Session {
             .args(args)
             // The picture needs colour. The printer removes it where the terminal has none.
             .env("CLICOLOR_FORCE", "1")
+            .env(
+                "COLUMNS",
+                self.printer
+                    .stdout_columns()
+                    .unwrap_or(WIDTH)
+                    .min(WIDTH)
+                    .to_string(),
+            )
             .env_remove("NO_COLOR")
             .stdout(writer.try_clone().map_err(failed)?)
             .stderr(writer)

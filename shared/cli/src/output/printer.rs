@@ -70,11 +70,16 @@ impl Printer {
         io::stdout().is_terminal()
     }
 
-    /// Columns of the terminal that stdout is; none where it is no terminal.
+    /// The width of the terminal. A pipe has none, unless `CLICOLOR_FORCE` shows that a person reads it.
     pub fn stdout_columns(self) -> Option<usize> {
         let stdout = io::stdout();
         if !stdout.is_terminal() {
-            return None;
+            std::env::var_os("CLICOLOR_FORCE").filter(|value| !value.is_empty())?;
+            return std::env::var("COLUMNS")
+                .ok()?
+                .parse::<u16>()
+                .ok()
+                .map(usize::from);
         }
         let (width, _) = terminal_size::terminal_size_of(stdout)?;
         Some(usize::from(width.0))
