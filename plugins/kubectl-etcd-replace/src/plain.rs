@@ -11,7 +11,7 @@ use replacement::rehearse::Report;
 
 pub(crate) fn survived(tolerance: i64) -> String {
     if tolerance < 0 {
-        "none, quorum is lost".to_owned()
+        "no quorum".to_owned()
     } else {
         tolerance.to_string()
     }
