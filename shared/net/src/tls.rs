@@ -9,6 +9,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use super::{TlsError, fingerprint};
@@ -59,6 +60,23 @@ pub struct TlsMaterial {
 }
 
 impl TlsMaterial {
+    /// Whether a server that trusts `ca` would accept `cert` now.
+    pub fn has_valid_certificate(&self) -> bool {
+        let verify = || {
+            let roots = Arc::new(roots(self.ca.as_ref()?).ok()?);
+            let provider = Arc::new(ring::default_provider());
+            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
+                .build()
+                .ok()?;
+            let chain = certificates("certificate", self.cert.as_ref()?).ok()?;
+            let (leaf, issuers) = chain.split_first()?;
+            verifier
+                .verify_client_cert(leaf, issuers, UnixTime::now())
+                .ok()
+        };
+        verify().is_some()
+    }
+
     /// What tells the CAs that a server is verified with from all others; nothing where none was
     /// named, or where any certificate is accepted.
     pub fn ca_fingerprint(&self) -> Option<String> {

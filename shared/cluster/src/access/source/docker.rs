@@ -267,7 +267,7 @@ pub async fn first(
     looks: &mut mpsc::UnboundedReceiver<FirstLook>,
 ) -> (Vec<Endpoint>, Option<TlsMaterial>) {
     let mut seeds: Vec<Endpoint> = Vec::new();
-    let mut tls = None;
+    let (mut tls, mut fallback) = (None, None);
     let mut deadline: Option<Instant> = None;
     loop {
         let look = match deadline {
@@ -280,13 +280,15 @@ pub async fn first(
                 seeds.push(endpoint);
             }
         }
-        tls = tls.or(look.tls);
+        // The broken member's engine may answer first, and its certificate may be what is broken.
+        fallback = fallback.or_else(|| look.tls.clone());
+        tls = tls.or_else(|| look.tls.filter(TlsMaterial::has_valid_certificate));
         let ready = tls.is_some() || seeds.iter().any(|seed| !seed.tls);
         if ready && !seeds.is_empty() && deadline.is_none() {
             deadline = Some(Instant::now() + GRACE);
         }
     }
-    (seeds, tls)
+    (seeds, tls.or(fallback))
 }
 
 async fn look_at(
@@ -459,7 +461,46 @@ pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
 
 #[cfg(test)]
 mod tests {
+    use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
+
     use super::*;
+
+    #[tokio::test]
+    async fn an_invalid_certificate_is_used_only_if_no_engine_has_a_valid_one() {
+        let key = || KeyPair::generate().unwrap();
+        // Both CAs have the same name, as those of two Kubernetes clusters do.
+        let [own, other] = [key(), key()]
+            .map(|key| CertifiedIssuer::self_signed(CertificateParams::default(), key).unwrap());
+        let pem = |text: String| {
+            Some(Pem {
+                origin: String::new(),
+                text: text.into_bytes(),
+            })
+        };
+        let [valid, foreign, expired] =
+            [(&own, 4000), (&other, 4000), (&own, 2000)].map(|(issuer, year)| {
+                let mut params = CertificateParams::default();
+                params.not_after = rcgen::date_time_ymd(year, 1, 1);
+                TlsMaterial {
+                    ca: pem(own.pem()),
+                    cert: pem(params.signed_by(&key(), issuer).unwrap().pem()),
+                    ..TlsMaterial::default()
+                }
+            });
+        for (arrivals, chosen) in [
+            ([&foreign, &valid], &valid),
+            ([&expired, &valid], &valid),
+            ([&expired, &foreign], &expired),
+        ] {
+            let (sender, mut looks) = mpsc::unbounded_channel();
+            for tls in arrivals {
+                let (config, tls) = (EtcdConfig::default(), Some(tls.clone()));
+                sender.send(FirstLook { config, tls }).unwrap();
+            }
+            drop(sender);
+            assert_eq!(first(&mut looks).await.1.as_ref(), Some(chosen));
+        }
+    }
 
     #[test]
     fn the_events_etcd_of_a_node_is_left_out_and_named() {

@@ -280,6 +280,8 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
                 .flatten()
                 .filter(|other| issuer(other) == issuer(tls))
                 .count(),
+            // Different CAs often have the same name.
+            tls.has_valid_certificate(),
         )
     });
     let error = results().find_map(|result| result.clone().err());
