@@ -70,7 +70,8 @@ impl Printer {
         io::stdout().is_terminal()
     }
 
-    /// The width of the terminal. A pipe has none, unless `CLICOLOR_FORCE` shows that a person reads it.
+    /// The width of the terminal. For a pipe, `COLUMNS` applies only together with `CLICOLOR_FORCE`,
+    /// so that scripts keep receiving whole lines.
     pub fn stdout_columns(self) -> Option<usize> {
         let stdout = io::stdout();
         if !stdout.is_terminal() {

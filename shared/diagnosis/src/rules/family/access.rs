@@ -160,7 +160,8 @@ fn shared_failure(
         finding = finding.shown_by(member.endpoint(), message);
     }
     if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
-        finding.remedy.text += &format!(" Or use the nodes' own certificates over ssh. {SSH_USER}");
+        finding.remedy.text +=
+            &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER}");
         finding = finding.with_command(view.commands().over_ssh("kubectl etcd-health"));
     }
     Some(finding)
