@@ -123,6 +123,20 @@ fn a_first_member_that_started_over_does_not_replace_the_one_with_the_data() {
     assert_refused(&stand, &name, "more-data-than-here", 0, 1);
 }
 
+/// The node's certificate is then valid for the node's own CA, but the other members reject it.
+pub fn a_node_with_another_ca_does_not_hide_the_quorum(stand: &Stand) {
+    let ca = stand
+        .lab
+        .node(1)
+        .host_path("/etc/kubernetes/ssl/kube-ca.pem");
+    fs::copy(stand.lab.folder().join("pki-foreign/ca.pem"), ca).unwrap();
+    // The engines answer in a different order each time.
+    for _ in 0..4 {
+        let report = stand.diagnose(&[]).json();
+        assert_eq!(report["quorum"]["healthy_voters"], 2, "{report}");
+    }
+}
+
 pub fn a_stopped_member_with_another_ca_is_refused(stand: &Stand) {
     stand.lab.node(1).stop_etcd().unwrap();
     let text = assert_refused(stand, &stand.name(1), "certificate-address", 0, 1);

@@ -64,7 +64,7 @@ faults! {
     nospace_alarm: "alarm-nospace", [];
     diverged_data: "hash-mismatch", [advised_repair];
     cert_expired: "cert-expired", [refusals::a_certificate_that_has_expired];
-    cert_foreign: "cert-foreign", [advice::a_stopped_member_with_another_ca_is_refused];
+    cert_foreign: "cert-foreign", [advice::a_stopped_member_with_another_ca_is_refused, advice::a_node_with_another_ca_does_not_hide_the_quorum];
     node_link_down: "member-unreachable", [];
     node_drop: "member-unreachable", [];
     process_paused: "process-paused", [refusals::a_paused_process];

@@ -5,6 +5,7 @@
 pub mod api;
 pub mod args;
 mod choose;
+mod client_certificate;
 mod config_file;
 mod container;
 mod context_file;

@@ -13,6 +13,7 @@ use super::certificates::{self, Unread};
 use super::etcdctl::PodAsker;
 use super::{PodStreams, helper, reach};
 use crate::access::Settings;
+use crate::access::client_certificate;
 use crate::etcd::StreamFactory;
 use crate::kubernetes::discovery::{Discovered, Runs};
 use crate::kubernetes::helper_pod::HelperStreams;
@@ -207,9 +208,8 @@ fn noted_if_bare(mut way: ApiWay, settings: &Settings, has_certificate: bool) ->
     way
 }
 
-/// Reads certificates from the first pod that provides them, or returns the reason why none does.
-/// The first pod normally settles the matter. The others follow after a delay, because the kubelet of
-/// a failed node may not answer.
+/// Reads a client certificate from the pods, or returns the reason why none provides one. The first
+/// pod is asked before the others, because an image without a shell makes asking them pointless.
 async fn out_of_a_pod<'a>(
     settings: &Settings,
     target: &KubeTarget,
@@ -227,11 +227,17 @@ async fn out_of_a_pod<'a>(
             (certificates::read(target, pod, deadline).await, pod)
         })
         .collect();
-    let mut said = None;
-    while let Some((answer, pod)) = asked.next().await {
+    let (mut found, mut holders, mut said) = (Vec::new(), Vec::new(), None);
+    while !client_certificate::is_confirmed(&found)
+        && let Some((answer, pod)) = asked.next().await
+    {
         let place = format!("pod {}/{}", pod.namespace, pod.name);
         let why = match answer {
-            Ok(tls) => return Ok((tls, pod)),
+            Ok(tls) => {
+                found.push(tls);
+                holders.push(pod);
+                continue;
+            }
             Err(Unread::NoShell) => {
                 let why = format!(
                     "certificates and metrics were not checked, because the image of {place} has no shell; --ssh can check them"
@@ -257,7 +263,9 @@ async fn out_of_a_pod<'a>(
         };
         said = said.or(Some(why));
     }
-    Err(said.unwrap_or_else(|| "no etcd pod is running".to_owned()))
+    client_certificate::best(&found)
+        .map(|index| (found.swap_remove(index), holders[index]))
+        .ok_or_else(|| said.unwrap_or_else(|| "no etcd pod is running".to_owned()))
 }
 
 fn no_pods(via: Option<Via>, etcd: &Discovered) -> ShownError {

@@ -227,7 +227,7 @@ impl Opener {
             .engines(&looks, &nodes, &[])?
             .unwrap_or_else(|| mpsc::unbounded_channel().1);
         drop(looks);
-        let (seeds, tls) = docker::first(&mut first_looks).await;
+        let (seeds, tls) = docker::first(&mut first_looks, self.settings.dial_timeout).await;
         if seeds.is_empty() && cached.is_none() {
             // Nothing came: say why, engine by engine.
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");

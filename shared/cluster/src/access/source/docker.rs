@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use crate::access::args::DockerHostArg;
+use crate::access::client_certificate;
 use crate::access::config_file::parse_config_file;
 use crate::access::container::{
     client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
@@ -28,8 +29,7 @@ use crate::etcd::Endpoint;
 /// and the goroutine traces after it fit.
 const LOG_LINES: u32 = 600;
 
-/// After the first engine has told the certificates, how long the others may take to add theirs
-/// before the members are asked.
+/// Once the client certificate is settled, how long the other engines may take to add their endpoints.
 const GRACE: Duration = Duration::from_millis(150);
 
 /// More than any certificate file is long.
@@ -261,13 +261,15 @@ pub fn spawn(
     }
 }
 
-/// Waits for the first look that tells endpoints, then a little for the others'. Every engine has
+/// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
+/// After the first certificate, the other engines get `patience` to confirm it. Every engine has
 /// deadlines of its own, so without any look this ends when the last of them has given up.
 pub async fn first(
     looks: &mut mpsc::UnboundedReceiver<FirstLook>,
+    patience: Duration,
 ) -> (Vec<Endpoint>, Option<TlsMaterial>) {
     let mut seeds: Vec<Endpoint> = Vec::new();
-    let (mut tls, mut fallback) = (None, None);
+    let mut found: Vec<TlsMaterial> = Vec::new();
     let mut deadline: Option<Instant> = None;
     loop {
         let look = match deadline {
@@ -280,15 +282,20 @@ pub async fn first(
                 seeds.push(endpoint);
             }
         }
-        // The broken member's engine may answer first, and its certificate may be what is broken.
-        fallback = fallback.or_else(|| look.tls.clone());
-        tls = tls.or_else(|| look.tls.filter(TlsMaterial::has_valid_certificate));
-        let ready = tls.is_some() || seeds.iter().any(|seed| !seed.tls);
-        if ready && !seeds.is_empty() && deadline.is_none() {
-            deadline = Some(Instant::now() + GRACE);
-        }
+        found.extend(look.tls);
+        let wait = if seeds.is_empty() {
+            None
+        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
+            Some(GRACE)
+        } else {
+            let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
+            is_usable.then_some(patience)
+        };
+        let limit = wait.map(|wait| Instant::now() + wait);
+        deadline = deadline.into_iter().chain(limit).min();
     }
-    (seeds, tls.or(fallback))
+    let best = client_certificate::best(&found);
+    (seeds, best.map(|index| found.swap_remove(index)))
 }
 
 async fn look_at(
@@ -461,45 +468,38 @@ pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
-
     use super::*;
 
-    #[tokio::test]
-    async fn an_invalid_certificate_is_used_only_if_no_engine_has_a_valid_one() {
-        let key = || KeyPair::generate().unwrap();
-        // Both CAs have the same name, as those of two Kubernetes clusters do.
-        let [own, other] = [key(), key()]
-            .map(|key| CertifiedIssuer::self_signed(CertificateParams::default(), key).unwrap());
-        let pem = |text: String| {
-            Some(Pem {
-                origin: String::new(),
-                text: text.into_bytes(),
-            })
-        };
-        let [valid, foreign, expired] =
-            [(&own, 4000), (&other, 4000), (&own, 2000)].map(|(issuer, year)| {
-                let mut params = CertificateParams::default();
-                params.not_after = rcgen::date_time_ymd(year, 1, 1);
-                TlsMaterial {
-                    ca: pem(own.pem()),
-                    cert: pem(params.signed_by(&key(), issuer).unwrap().pem()),
-                    ..TlsMaterial::default()
-                }
-            });
-        for (arrivals, chosen) in [
-            ([&foreign, &valid], &valid),
-            ([&expired, &valid], &valid),
-            ([&expired, &foreign], &expired),
-        ] {
-            let (sender, mut looks) = mpsc::unbounded_channel();
-            for tls in arrivals {
-                let (config, tls) = (EtcdConfig::default(), Some(tls.clone()));
+    /// The engines answer further apart than [`GRACE`], and a last one never does.
+    async fn chosen(arrivals: &[&TlsMaterial], patience: Duration) -> Option<TlsMaterial> {
+        let (sender, mut looks) = mpsc::unbounded_channel();
+        let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
+        let engines = async {
+            for &tls in arrivals {
+                let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
                 sender.send(FirstLook { config, tls }).unwrap();
+                tokio::time::sleep(GRACE * 2).await;
             }
-            drop(sender);
-            assert_eq!(first(&mut looks).await.1.as_ref(), Some(chosen));
+        };
+        let ((seeds, tls), ()) = tokio::join!(first(&mut looks, patience), engines);
+        assert_eq!(seeds.len(), 1);
+        tls
+    }
+
+    #[tokio::test]
+    async fn a_broken_node_that_answers_first_does_not_supply_the_certificate() {
+        let [valid, broken @ ..] = &client_certificate::tests::examples();
+        for broken in broken {
+            let tls = chosen(&[broken, valid, valid], Duration::from_secs(60)).await;
+            assert_eq!(tls.as_ref(), Some(valid));
         }
+    }
+
+    #[tokio::test]
+    async fn an_unconfirmed_certificate_is_used_if_the_other_engines_stay_silent() {
+        let [valid, ..] = &client_certificate::tests::examples();
+        let tls = chosen(&[valid], GRACE).await;
+        assert_eq!(tls.as_ref(), Some(valid));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use super::docker::Asking;
 use super::machine::{Search, Survey, find_installation, survey};
 use crate::access::args::SshArg;
+use crate::access::client_certificate;
 use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, names_in};
 use crate::access::settings::Settings;
 use crate::etcd::{Dialer, Endpoint, EtcdClient};
@@ -254,41 +255,20 @@ impl SshDiscovery<'_> {
     }
 }
 
-/// The certificates to use for all members: preferably those of a node
-/// whose client certificate is current and has the most common issuer.
+/// The certificates to use for all members, with those that the user gave in place of the nodes'.
 pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMaterial, ShownError> {
-    use rustls::pki_types::CertificateDer;
-    use rustls::pki_types::pem::PemObject as _;
-
     let results = || {
         visits
             .iter()
             .filter_map(|visit| Some(&visit.survey.as_ref()?.tls))
     };
-    let facts = |tls: &TlsMaterial| {
-        crate::etcd::certificate_facts(
-            &CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?,
-        )
-        .ok()
-    };
-    let issuer = |tls: &TlsMaterial| (tls.ca_fingerprint(), facts(tls).map(|facts| facts.issuer));
-    let best = results().flatten().rev().max_by_key(|tls| {
-        let is_current = facts(tls).map(|facts| facts.not_after > jiff::Timestamp::now());
-        (
-            is_current,
-            results()
-                .flatten()
-                .filter(|other| issuer(other) == issuer(tls))
-                .count(),
-            // Different CAs often have the same name.
-            tls.has_valid_certificate(),
-        )
-    });
+    let mut found: Vec<TlsMaterial> = results().flatten().cloned().collect();
+    let best = client_certificate::best(&found).map(|index| found.swap_remove(index));
     let error = results().find_map(|result| result.clone().err());
     match (best, error) {
         (None, Some(error)) => Err(error),
         (best, _) => Ok(crate::access::settings::overridden(
-            best.cloned().unwrap_or_default(),
+            best.unwrap_or_default(),
             given,
         )),
     }

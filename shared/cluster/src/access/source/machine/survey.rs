@@ -54,7 +54,7 @@ pub async fn survey(
         (mpsc::unbounded_channel(), mpsc::unbounded_channel());
     docker::spawn(target.into_iter().collect(), &asking, &looks, &sender);
     drop((looks, sender));
-    let (_, container_tls) = docker::first(&mut first_looks).await;
+    let (_, container_tls) = docker::first(&mut first_looks, asking.dial_timeout).await;
     let (mut processes, mut engine_failure) = (Vec::new(), None);
     while let Some(arrival) = arrivals.recv().await {
         match arrival {
