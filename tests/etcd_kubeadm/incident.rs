@@ -7,7 +7,7 @@ use std::path::Path;
 use lab::setup::{KubernetesBinary, kubernetes};
 
 use crate::client::Client;
-use crate::rights::as_jane;
+use crate::rights::replace_while_roles_are_briefly_unknown;
 use crate::stand::{REPLACE, Stand, run};
 
 pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
@@ -31,11 +31,8 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     assert_eq!(before, stand.picture(1, 0));
 
     let client = Client::start(stand);
-    let output = as_jane(stand, &["node", &name, "--yes"]);
-    let figures = client.finish(stand);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    figures.assert_served();
-    eprintln!("{}", output.stderr);
+    replace_while_roles_are_briefly_unknown(stand, &name);
+    client.finish(stand).assert_served();
 
     stand.assert_whole();
     stand.assert_well();

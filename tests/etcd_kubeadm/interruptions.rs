@@ -79,7 +79,7 @@ pub fn ctrl_c_during_planning_leaves_nothing(stand: &Stand) {
     assert_eq!(before, stand.picture(0, 1));
 }
 
-fn signal(child: &Child, signal: &str) {
+pub fn signal(child: &Child, signal: &str) {
     let id = child.id().to_string();
     let sent = Command::new("kill").args([signal, &id]).status().unwrap();
     assert!(sent.success());

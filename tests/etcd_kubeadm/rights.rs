@@ -2,7 +2,10 @@
 //! The rights that `--rbac` prints: without them it is said what lacks, with them it works, also where
 //! no image has a shell, so that certificates and connections come by the helper pod.
 
-use crate::stand::{Output, Stand, health, run, served, wait_until};
+use std::path::Path;
+
+use crate::interruptions::signal;
+use crate::stand::{Output, REPLACE, Stand, health, run, served, wait_until};
 
 pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     let (code, report) = stand.health(&[]);
@@ -30,8 +33,7 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
         });
         let role = format!("--clusterrole=kubectl-etcd-{via}");
         stand.kubectl(&["create", "clusterrolebinding", via, "--user=jane", &role]);
-        let role = format!("--clusterrole=kubectl-etcd-{via}-pods");
-        stand.kubectl(&["create", "rolebinding", via, "--user=jane", &role]);
+        bind_pod_role(stand, via);
     };
     // Each API server learns of a role on its own, and the balancer uses both.
     let until_known = |right: &[&str]| {
@@ -69,9 +71,57 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     assert_eq!(before, stand.picture(1, 0));
 }
 
+/// The repaired API server sometimes denies the roles that were granted during its outage. Removing
+/// the role bindings for a moment makes every server do so.
+pub fn replace_while_roles_are_briefly_unknown(stand: &Stand, name: &str) {
+    let words = ["node", name, "--yes", "--as", "jane"];
+    let mut command = stand.command(Path::new(REPLACE), &stand.lab.kubeconfig(), &words);
+    let mut child = stand.start_until(&mut command, r#""step":"wait""#);
+    signal(&child, "-STOP");
+    stand.kubectl(&[
+        "delete",
+        "rolebindings",
+        "api-exec",
+        "api-helper",
+        "--ignore-not-found",
+    ]);
+    let before = denials(stand);
+    signal(&child, "-CONT");
+    wait_until("the replacement to be denied", || {
+        denials(stand) > before + 3 || child.try_wait().unwrap().is_some()
+    });
+    for via in ["api-exec", "api-helper"] {
+        bind_pod_role(stand, via);
+    }
+    let status = child.wait().unwrap();
+    let said = std::fs::read_to_string(stand.home.path().join("said")).unwrap();
+    assert_eq!(status.code(), Some(0), "{said}");
+}
+
+fn bind_pod_role(stand: &Stand, via: &str) {
+    let role = format!("--clusterrole=kubectl-etcd-{via}-pods");
+    stand.kubectl(&["create", "rolebinding", via, "--user=jane", &role]);
+}
+
+/// How many requests the API servers of the healthy members have denied.
+fn denials(stand: &Stand) -> u32 {
+    let of_node = |node| {
+        let config = stand.lab.kubeconfig_of(node).unwrap();
+        let metrics = served(|| {
+            let kubectl = stand.lab.kubectl().unwrap().arg("--kubeconfig");
+            kubectl.arg(&config).args(["get", "--raw=/metrics"])
+        });
+        let name = r#"authorization_attempts_total{result="no-opinion"} "#;
+        let count = metrics.lines().find_map(|line| line.strip_prefix(name));
+        count.map_or(0, |count| count.parse().unwrap())
+    };
+    of_node(1) + of_node(2)
+}
+
 pub fn cleanup_removes_only_what_is_confirmed(stand: &Stand) {
     let name = stand.name(0);
-    // The repaired API server has to learn of the roles too.
+    // The repaired API server has to learn of the roles too, and reads each kind of binding separately.
+    wait_for_right(stand, 0, &["list", "nodes"]);
     wait_for_right(stand, 0, &["create", "pods"]);
     let aside = || {
         let node = stand.lab.node(0);
@@ -97,7 +147,7 @@ pub fn cleanup_removes_only_what_is_confirmed(stand: &Stand) {
 }
 
 /// Runs etcd-replace as a user who has only the printed roles.
-pub fn as_jane(stand: &Stand, words: &[&str]) -> Output {
+fn as_jane(stand: &Stand, words: &[&str]) -> Output {
     stand.replace(&[words, &["--as", "jane"]].concat())
 }
 

@@ -2,6 +2,8 @@
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use kube::{Client, Config};
@@ -51,6 +53,8 @@ pub struct KubeTarget {
     pub streams: Client,
     /// See [`Selection::fleet`].
     pub(super) in_fleet: bool,
+    /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
+    pub(super) has_run_helper: Arc<AtomicBool>,
 }
 
 /// How long a program of the kubeconfig may take to fetch credentials where a person may have to type
@@ -178,6 +182,7 @@ impl KubeLogin {
             client: client(config)?,
             streams: client(endless)?,
             in_fleet: self.selection.fleet.is_some(),
+            has_run_helper: Arc::default(),
             context: self.context,
             server: server.clone(),
         })

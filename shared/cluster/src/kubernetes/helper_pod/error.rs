@@ -182,7 +182,7 @@ impl HelperPodError {
 
 /// RBAC's words: `User "x" cannot create resource "pods" in API group "" in the namespace "y"`.
 /// Pod Security and quotas answer 403, too, with words of their own.
-fn is_missing_right(message: &str) -> bool {
+pub(super) fn is_missing_right(message: &str) -> bool {
     message.contains("cannot ") && message.contains(" resource ")
 }
 

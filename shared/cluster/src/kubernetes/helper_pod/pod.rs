@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
@@ -9,7 +10,7 @@ use kube::{Api, Resource as _};
 use node_helper::Outcome;
 use serde_json::Value;
 
-use super::patience::{PATIENCE, PAUSE, patiently};
+use super::patience::{PAUSE, may_retry, patiently};
 use super::removal::{get, is_unseen, remove};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, live, manifest};
 use crate::kubernetes::pods::{ExecOutput, Execution, exec, log_tail, pod_events};
@@ -152,9 +153,10 @@ impl HelperPod {
             match exec(&self.target, &self.at(), words, stdin, deadline).await {
                 Ok(output) => {
                     live::reached(&self.namespace, &self.name, true);
+                    self.target.has_run_helper.store(true, Ordering::Relaxed);
                     return Ok(output);
                 }
-                Err(error) if error.is_passing() && began.elapsed() < PATIENCE => {
+                Err(error) if may_retry(&self.target, &error, began) => {
                     tokio::time::sleep(PAUSE * 2).await;
                 }
                 Err(error) => {
