@@ -52,6 +52,14 @@ fn sampled_pairs(engine: &Engine) -> Vec<Case> {
     pairs(engine.api()).into_iter().step_by(step).collect()
 }
 
+/// The first variant of each option, or all variants in a soak.
+fn sampled_singles(engine: &Engine) -> Vec<Case> {
+    let is_soak = std::env::var_os(MORE_CASES).is_some();
+    let mut cases = singles(engine.api());
+    cases.retain(|case| is_soak || matches!(case.parts[..], [(_, 0)]));
+    cases
+}
+
 /// What happened to many cases.
 #[derive(Default)]
 struct Tally {
@@ -105,10 +113,9 @@ fn check_all(engine: &Engine, cases: Vec<Case>, start: Option<usize>) -> Tally {
     tally
 }
 
-/// Every variant of every option makes the round trip, but for those that the engine is known to
-/// refuse.
-fn covers(engine: &Engine, start: usize) {
-    let tally = check_all(engine, singles(engine.api()), Some(start));
+/// Every case makes the round trip, except those that the engine is known to refuse.
+fn covers(engine: &Engine, cases: Vec<Case>, start: usize) {
+    let tally = check_all(engine, cases, Some(start));
     refuses_only_what_is_known(engine, &tally);
     let (exact, ran) = (tally.exact.into_inner(), tally.ran.into_inner());
     // Some have users, devices or programs that are not there.
@@ -175,23 +182,23 @@ fn holds_for_random_cases(engine: &Engine) {
 
 #[test]
 fn every_option_on_debian_bookworms_engine() {
-    covers(system(), 1);
+    covers(system(), singles(system().api()), 1);
 }
 
 #[test]
 fn every_option_on_debian_trixies_engine() {
-    covers(trixie(), 1);
+    covers(trixie(), sampled_singles(trixie()), 1);
 }
 
 #[test]
 fn every_option_on_debian_sids_engine() {
-    covers(sid(), 1);
+    covers(sid(), singles(sid().api()), 1);
 }
 
 #[test]
 fn every_option_through_podmans_socket() {
     // It takes a second for each.
-    covers(podman(), 4);
+    covers(podman(), sampled_singles(podman()), 4);
 }
 
 #[test]

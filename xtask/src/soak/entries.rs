@@ -15,7 +15,7 @@ pub struct Entry {
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",
-        what: "300 random containers on each of three Docker engines, and all pairs of options on those and on podman: printed, made again, the same",
+        what: "300 random containers on each of three Docker engines, and all variants and pairs of options on those and on podman: printed, made again, the same",
         cargo: &[
             "test",
             "--workspace",
@@ -25,6 +25,7 @@ pub const ENTRIES: &[Entry] = &[
             "--",
             "random_options",
             "beside_each_other",
+            "every_option",
         ],
         env: &[("INSPECT_RUN_CASES", "300")],
     },
