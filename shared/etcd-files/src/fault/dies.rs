@@ -40,6 +40,8 @@ pub struct EtcdText {
 
 /// The line of the Go runtime when a read below bbolt's memory map fails.
 const FAULT: &str = "unexpected fault address";
+/// How a walk ends that takes another page for a branch, and so reads lengths as page numbers.
+const READ_AS_BRANCH: [&str; 2] = ["index out of range", FAULT];
 /// Bytes of a key shown.
 const MAX_KEY_SHOWN: usize = 64;
 /// bbolt's `maxMapSize` on 64-bit machines.
@@ -122,10 +124,9 @@ pub(crate) fn of_header(
             ),
             None,
         )));
+        texts.extend(crash_before_report());
     } else if header.kind() == PageKind::Unknown {
-        // A leaf taken for a branch: lengths are read as page numbers.
-        texts.push(EtcdText::old("index out of range"));
-        texts.push(EtcdText::old(FAULT));
+        texts.extend(READ_AS_BRANCH.map(EtcdText::old));
     }
     // Newer ones compare it with where it stands before anything else.
     if header.id != id {
@@ -164,7 +165,18 @@ pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdText> {
 /// What both say about a reference to page 0, which is a head and no page of a tree.
 pub(crate) fn child_on_meta_page() -> Vec<EtcdText> {
     let text = "freepages: failed to get all reachable pages (page 0: invalid type: meta";
-    EtcdText::both(text)
+    let mut texts = EtcdText::both(text);
+    texts.extend(crash_before_report());
+    texts
+}
+
+/// Old bbolt reports an invalid page type from a second goroutine. Meanwhile the walk continues into
+/// that page, and on a busy machine it can crash first.
+fn crash_before_report() -> [EtcdText; 2] {
+    READ_AS_BRANCH.map(|text| EtcdText {
+        is_uncertain: true,
+        ..EtcdText::old(text)
+    })
 }
 
 fn reached(text: &str, stack: Option<&[u64]>) -> String {
