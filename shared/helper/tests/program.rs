@@ -534,6 +534,13 @@ fn a_file_is_copied_in_parts_and_compared() {
         (b.mode(), b.uid(), b.mtime(), b.mtime_nsec())
     );
 
+    let directory = format!("{data}/member");
+    for (path, mode) in [(&copy, 0o600), (&directory, 0o700)] {
+        fs::set_permissions(&data, fs::Permissions::from_mode(0o755)).unwrap();
+        assert_eq!(place.run(&["like", &data, path, "--private"]).0, 0);
+        assert_eq!(fs::metadata(path).unwrap().mode() & 0o777, mode);
+    }
+
     // One bit, and one byte more, each in a part that is not asked about alone.
     let mut wrong = content.clone();
     wrong[150_000] ^= 1;

@@ -3,7 +3,7 @@
 use core::ffi::CStr;
 
 use rustix::fd::OwnedFd;
-use rustix::fs::{Gid, Mode, Stat, Timespec, Timestamps, Uid, XattrFlags};
+use rustix::fs::{FileType, Gid, Mode, Stat, Timespec, Timestamps, Uid, XattrFlags};
 use rustix::io::Errno;
 
 use super::Fault;
@@ -11,8 +11,9 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `like FROM TO`: a file or folder gets owner, mode, times and extended attributes of another one, and
-/// all that was done to it is lasting.
+/// `like FROM TO [--private]`: gives a file or directory the owner, mode, times and extended attributes
+/// of another, and syncs it. With `--private`, it gets only the owner and the SELinux label, and nobody
+/// else gets access.
 pub fn run(words: Words) -> i32 {
     let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
         return super::usage(b"like");
@@ -20,25 +21,33 @@ pub fn run(words: Words) -> i32 {
     let line = Line::new("like")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    super::told(line, like(from, to))
+    super::told(line, like(from, to, words.flag(c"--private")))
 }
 
-fn like(from: &'static CStr, to: &'static CStr) -> Result<(), Fault> {
+fn like(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), Fault> {
     let source = files::open_plain(from).map_err(|error| (from, "open", error))?;
     let stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
     let target = files::open_plain(to).map_err(|error| (to, "open", error))?;
-    keep(&source, &target, &stat).map_err(|error| (to, "keep owner and mode", error))?;
+    keep(&source, &target, &stat, is_private)
+        .map_err(|error| (to, "keep owner and mode", error))?;
     files::sync(&target).map_err(|error| (to, "fsync", error))
 }
 
 /// Owner, attributes, mode, times: in this order, because a change of owner drops set-id bits.
-fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat) -> Result<(), Errno> {
+fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat, is_private: bool) -> Result<(), Errno> {
     rustix::fs::fchown(
         target,
         Some(Uid::from_raw(stat.st_uid)),
         Some(Gid::from_raw(stat.st_gid)),
     )?;
-    attributes(source, target)?;
+    attributes(source, target, is_private)?;
+    if is_private {
+        let mode = match FileType::from_raw_mode(rustix::fs::fstat(target)?.st_mode) {
+            FileType::Directory => 0o700,
+            _ => 0o600,
+        };
+        return rustix::fs::fchmod(target, Mode::from_raw_mode(mode));
+    }
     rustix::fs::fchmod(target, Mode::from_raw_mode(stat.st_mode & 0o7777))?;
     let time = |seconds: i64, nanoseconds: u64| Timespec {
         tv_sec: seconds,
@@ -53,7 +62,7 @@ fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat) -> Result<(), Errno> {
     )
 }
 
-fn attributes(source: &OwnedFd, target: &OwnedFd) -> Result<(), Errno> {
+fn attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Result<(), Errno> {
     let mut names = [0_u8; 4096];
     let length = match rustix::fs::flistxattr(source, &mut names[..]) {
         Ok(length) => length,
@@ -62,6 +71,12 @@ fn attributes(source: &OwnedFd, target: &OwnedFd) -> Result<(), Errno> {
     };
     let mut rest = names.get(..length).unwrap_or_default();
     while let Ok(name) = CStr::from_bytes_until_nul(rest) {
+        rest = rest
+            .get(name.to_bytes_with_nul().len()..)
+            .unwrap_or_default();
+        if only_label && name != c"security.selinux" {
+            continue;
+        }
         let mut value = [0_u8; 4096];
         let length = rustix::fs::fgetxattr(source, name, &mut value[..])?;
         let bytes = value.get(..length).unwrap_or_default();
@@ -70,9 +85,6 @@ fn attributes(source: &OwnedFd, target: &OwnedFd) -> Result<(), Errno> {
             Ok(()) | Err(Errno::NOTSUP) => {}
             Err(error) => return Err(error),
         }
-        rest = rest
-            .get(name.to_bytes_with_nul().len()..)
-            .unwrap_or_default();
     }
     Ok(())
 }

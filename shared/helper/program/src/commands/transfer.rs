@@ -30,7 +30,11 @@ pub fn data_end(path: &CStr, _: Words) -> Result<()> {
     let mut buffer = [0; 65536];
     while end >= 65536
         && files::read_at(&file, &mut buffer, end - 65536)? == buffer.len()
-        && buffer.as_chunks().0.iter().all(|word| u128::from_ne_bytes(*word) == 0)
+        && buffer
+            .as_chunks()
+            .0
+            .iter()
+            .all(|word| u128::from_ne_bytes(*word) == 0)
     {
         end -= 65536;
     }
