@@ -4,7 +4,7 @@
 
 use base::human::counted;
 use cli::output::{Printer, Style};
-use diagnosis::recovery::{Candidate, Loss};
+use diagnosis::recovery::{Candidate, Lineage, Loss};
 use recovery::{Plan, Report};
 use replacement::options::Options;
 use replacement::steps::StepFailure;
@@ -37,7 +37,7 @@ pub fn plan(plan: &Plan, printer: Printer) -> String {
             "\n1. Stop every reachable member and keep it from restarting.".to_owned(),
             "2. Read the files again, and save the source as a snapshot on this machine.".to_owned(),
             "3. Restore it with a new cluster id and a bumped, compacted revision.".to_owned(),
-            format!("4. Rename the old data of {first} and start it alone. From here on, there is no rollback."),
+            format!("4. Rename the old data of {first} and start it alone. After its first write, there is no rollback."),
         ]);
         if !others.is_empty() {
             lines.push(format!(
@@ -92,7 +92,9 @@ fn row(member: &Candidate) -> [String; 7] {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
     let files = match (member.log, member.database) {
         _ if !member.presence.is_reached() => "not read",
+        _ if member.history == Lineage::Different => "other history",
         (Some(_), Some(_)) if member.is_intact => "intact",
+        (Some(_), Some(_)) if member.has_sound_files => "log and database",
         (Some(_), Some(_)) => "inconsistent",
         (Some(_), None) => "log only",
         (None, Some(_)) => "database only",

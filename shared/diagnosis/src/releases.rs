@@ -16,7 +16,7 @@ impl Releases {
     }
 
     /// The next release outside the set, if `version` is in it.
-    pub(crate) fn fixed_in(self, version: Version) -> Option<Version> {
+    pub fn fixed_in(self, version: Version) -> Option<Version> {
         let range = self.0.iter().find(|range| range.contains(&version))?;
         Some(range.end)
     }
@@ -30,6 +30,13 @@ const fn v3(minor: u32, patch: u32) -> Version {
 pub(crate) const END_OF_LIFE: Releases = Releases(&[Version::new(0, 0, 0)..v3(5, 0)]);
 /// A member that is killed under load can lose or repeat writes (etcd#13766).
 pub(crate) const INCONSISTENT_AFTER_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 3)]);
+/// The only voter acknowledges a write before it is in the log (etcd#14370).
+pub(crate) const SINGLE_VOTER_ACKNOWLEDGES_EARLY: Releases =
+    Releases(&[v3(0, 0)..v3(4, 21), v3(5, 0)..v3(5, 5)]);
+/// `--force-new-cluster` panics if the log adds a learner after the raft snapshot it starts from.
+pub const FORCE_PANICS_ON_LEARNER: Releases = Releases(&[v3(4, 0)..v3(4, 14)]);
+/// Starts from the log's last snapshot record, even if there are older `.snap` files.
+pub const IGNORES_SNAPSHOT_FILES: Releases = Releases(&[v3(7, 0)..v3(u32::MAX, 0)]);
 /// A crash during defragmentation can leave a member at a different revision.
 pub(crate) const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);
 /// Defragmenting a member while it receives a snapshot can corrupt its data.

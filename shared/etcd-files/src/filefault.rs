@@ -72,6 +72,8 @@ pub enum FileFaultKind {
     },
     /// The last segment ends with its last record, without the space etcd reserves ahead.
     NoReservedSpace,
+    /// The last segment is full. etcd starts a new one as soon as that happens.
+    LastSegmentFull,
     /// Bytes behind the end of the log.
     BytesBehindEnd,
     /// A segment is missing between two others.
@@ -171,6 +173,7 @@ impl FileFaultKind {
             Self::BytesBehindEnd | Self::LeftOver => Severity::Note,
             Self::TornTail
             | Self::NoReservedSpace
+            | Self::LastSegmentFull
             | Self::RecordsBehindEnd { .. }
             | Self::SnapshotName { .. }
             | Self::SnapshotNotInWal {
@@ -207,6 +210,9 @@ impl FileFaultKind {
                  or repaired, and acknowledged entries may be missing"
                     .to_owned()
             }
+            Self::LastSegmentFull => "the last segment is full, so a newer one was probably \
+                 removed, and acknowledged entries may be missing"
+                .to_owned(),
             Self::BytesBehindEnd => {
                 "an incomplete write left data after the end of the WAL".to_owned()
             }

@@ -49,6 +49,7 @@ pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};
 pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
-    EntryPosition, HardState, MemberChange, ReplayStart, SegmentReport, WalIdentity,
-    WalIdentityError, WalReplay, WalReport, check_wal, segment_name, wal_identity, wal_identity_of,
+    BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, HardState, LogEntry, MemberChange,
+    ReplayStart, SegmentReport, WalHistory, WalIdentity, WalIdentityError, WalReplay, WalReport,
+    WalScan, check_wal, segment_name, wal_identity, wal_identity_of,
 };

@@ -8,14 +8,17 @@ use cli::system::free_bytes;
 use diagnosis::model::{
     ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId,
 };
-use diagnosis::recovery::{Candidate, Database, Evidence, Log, LogPosition, Presence, Role};
-use etcd_files::{AlarmKind, DbReport, FileFaultKind, Identity, MemberChange, Severity, Verdict};
+use diagnosis::recovery::{
+    Database, DatabaseFacts, Ending, Evidence, LogFacts, MemberFacts, Presence, Survey,
+};
+use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
+use etcd_files::{AlarmKind, DbReport, FileFaultKind, Identity, Severity, Verdict};
 use futures_util::future::try_join_all;
 use replacement::node_view::RuntimeState;
 use replacement::state::Target;
 use replacement::steps::StepFailure;
 
-use crate::files::{self, identity, local_error, sound};
+use crate::files::{self, MemberFiles, identity, local_error, sound};
 use crate::member::Member;
 use crate::plan::refuse;
 use crate::record::MemberRecord;
@@ -24,54 +27,35 @@ use crate::session::Recovery;
 impl Recovery {
     /// Reads the files of the members that are known, and then of those that these files name.
     pub(crate) async fn read_members(&mut self) -> Result<(), StepFailure> {
-        let mut list: Vec<_> = self
-            .observation
-            .listed()
-            .map(|(entry, _)| entry.clone())
-            .collect();
+        let mut unknown = self.observed_list();
+        unknown.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));
+        // Old etcd versions can leave a removed member's entry in the list.
+        unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
+        unknown.dedup_by(|a, b| a.peer_urls == b.peer_urls);
         loop {
             let progress = self.printer.progress("reading the members' files", Some(0));
-            self.add_members(self.unknown_among(&list)).await?;
+            self.add_members(unknown.into_iter().map(record).collect())
+                .await?;
             self.check_local_space().await?;
             try_join_all(self.members.iter_mut().filter_map(|member| {
                 Some(member.files.refresh(member.workspace.as_ref()?, &progress))
             }))
             .await?;
-            list = self.member_list();
-            if self.unknown_among(&list).is_empty() {
+            unknown = self.survey().unknown_members();
+            if unknown.is_empty() {
                 break;
             }
         }
-        let has_sound_list = self.newest_identity().is_some();
-        for member in &mut self.members {
-            let own_id = log_owner(member);
-            let entries = list.iter().filter(|entry| is_entry_of(member, entry));
-            let entry = entries.max_by_key(|entry| Some(entry.id) == own_id);
-            member.id = entry.map(|entry| entry.id).or(own_id);
-            member.record.role = match entry {
-                Some(entry) if entry.is_learner => Role::Learner,
-                None if has_sound_list => Role::Removed,
-                _ => Role::Voter,
-            };
+        let candidates = self.survey().evidence().candidates;
+        for (member, candidate) in self.members.iter_mut().zip(candidates) {
+            (member.id, member.record.role) = (candidate.id, candidate.role);
         }
         Ok(())
     }
 
-    fn unknown_among(&self, list: &[ListedMember]) -> Vec<MemberRecord> {
-        let mut unknown = list.to_vec();
-        unknown.retain(|entry| !self.members.iter().any(|member| is_entry_of(member, entry)));
-        // Old etcd versions can leave a removed member's entry in the database.
-        unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
-        unknown.dedup_by(|a, b| !a.peer_urls.is_empty() && a.peer_urls == b.peer_urls);
-        let records = unknown.into_iter().map(|entry| MemberRecord {
-            target: Target {
-                name: entry.name,
-                peer_urls: entry.peer_urls,
-                client_urls: entry.client_urls,
-            },
-            ..MemberRecord::default()
-        });
-        records.collect()
+    fn observed_list(&self) -> Vec<ListedMember> {
+        let listed = self.observation.listed();
+        listed.map(|(entry, _)| entry.clone()).collect()
     }
 
     async fn check_local_space(&self) -> Result<(), StepFailure> {
@@ -111,142 +95,66 @@ impl Recovery {
             .filter_map(|member| member.files.database())
     }
 
-    fn newest_identity(&self) -> Option<&Identity> {
-        let identities = self
-            .databases()
-            .filter(|report| sound(report).is_some())
-            .filter_map(identity);
-        identities
-            .filter(|identity| !identity.members.is_empty())
-            .max_by_key(|identity| identity.consistent_index)
-    }
-
-    /// The membership changes in any log that the newest sound database has not applied.
-    fn pending_changes(&self) -> impl Iterator<Item = &MemberChange> {
-        let applied = self
-            .newest_identity()
-            .and_then(|identity| identity.consistent_index);
-        let replays = self
-            .members
-            .iter()
-            .filter_map(|member| member.files.replay.as_ref());
-        replays
-            .flat_map(|replay| &replay.member_changes)
-            .filter(move |change| Some(change.index) > applied)
-    }
-
-    /// Everyone who may be a member. An entry too many only makes the decisions more cautious.
-    fn member_list(&self) -> Vec<ListedMember> {
-        let damaged = || {
-            self.databases()
-                .filter_map(identity)
-                .max_by_key(|identity| identity.consistent_index)
-        };
-        let mut list = self
-            .newest_identity()
-            .or_else(damaged)
-            .map_or_else(Vec::new, entries);
-        let is_live = matches!(
-            self.observation.list_source,
-            ListSource::Serializable { .. }
-        );
-        if list.is_empty() && is_live {
-            list.extend(self.observation.listed().map(|(entry, _)| entry.clone()));
-        }
-        for change in self.pending_changes() {
-            let id = MemberId(change.member_id);
-            let is_removed = self
-                .pending_changes()
-                .any(|other| other.is_removal && other.member_id == id.0);
-            if !is_removed && list.iter().all(|entry| entry.id != id) {
-                // Without its log or a database, only the address links a member to its id.
-                let is_unlinked = self.members.iter().any(|member| {
-                    member.is_at(&change.peer_urls)
-                        && log_owner(member).is_none()
-                        && !list.iter().any(|entry| is_entry_of(member, entry))
-                });
-                list.push(ListedMember {
-                    id,
-                    peer_urls: if is_unlinked {
-                        change.peer_urls.clone()
-                    } else {
-                        Vec::new()
-                    },
-                    name: id.to_string(),
-                    ..ListedMember::default()
-                });
-            }
-        }
-        list
-    }
-
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
-        let alarms = self
-            .newest_identity()
-            .into_iter()
-            .flat_map(|identity| &identity.alarms);
-        let corrupt: Vec<_> = alarms
-            .filter(|alarm| alarm.alarm == AlarmKind::Corrupt)
-            .map(|alarm| MemberId(alarm.member_id))
-            .collect();
-        let requested = self.record.choices.source.as_deref();
-        Ok(Evidence {
-            candidates: self
-                .members
-                .iter()
-                .map(|member| self.candidate(member, &corrupt))
-                .collect(),
-            is_membership_settled: self.newest_identity().is_some()
-                && self.pending_changes().next().is_none(),
-            databases_disagree: corrupt.contains(&MemberId(0)),
-            earlier_revision: self.record.highest_revision,
-            snapshot: self.snapshot.as_ref().and_then(sound),
-            requested: requested.map(|name| self.position(name)).transpose()?,
-        })
+        if let Some(name) = &self.record.choices.source {
+            self.position(name)?;
+        }
+        Ok(self.survey().evidence())
     }
 
-    fn candidate(&self, member: &Member, corrupt: &[MemberId]) -> Candidate {
+    /// The member that `--source` names may not have been found yet.
+    fn survey(&self) -> Survey<'_> {
+        let requested = self.record.choices.source.as_deref();
+        Survey {
+            members: self.members.iter().map(|m| self.facts(m)).collect(),
+            snapshot: self.snapshot.as_ref().and_then(database_facts),
+            live_list: match self.observation.list_source {
+                ListSource::Serializable { .. } => self.observed_list(),
+                _ => Vec::new(),
+            },
+            requested: requested.and_then(|name| self.position(name).ok()),
+            earlier_revision: self.record.highest_revision,
+        }
+    }
+
+    fn facts<'a>(&self, member: &'a Member) -> MemberFacts<'a> {
+        let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
         let status = member
             .seen(&self.observation)
             .and_then(|seen| seen.status.value());
-        let is_running = match &member.node {
-            Some(node) => node.view.runtime == RuntimeState::Running,
-            None => member
-                .process
-                .as_ref()
-                .is_some_and(|process| process.state == ProcessState::Running),
+        let is_running = match (view, &member.process) {
+            (Some(view), _) => view.runtime == RuntimeState::Running,
+            (None, Some(process)) => process.state == ProcessState::Running,
+            (None, None) => false,
         };
-        let mut candidate = Candidate {
+        let mut problems = Vec::from_iter(member.absence.clone());
+        if member.workspace.is_some() {
+            problems.extend(file_problems(files));
+        }
+        let verdict = files.report.as_ref().map(|report| report.verdict);
+        MemberFacts {
             name: member.name().to_owned(),
-            role: member.record.role,
+            peer_urls: member.record.target.peer_urls.clone(),
             presence: match &member.workspace {
                 Some(_) if is_running => Presence::Running,
                 Some(_) => Presence::Down,
                 None if self.is_destroyed(member) => Presence::Destroyed,
                 None => Presence::Unreachable,
             },
+            version: member.version,
+            skips_fsync: view.is_some_and(|view| view.settings.is_true("unsafe-no-fsync")),
             live: status.map(|status| Database {
                 applied_index: status.raft_applied_index,
                 revision: status.header.revision,
             }),
-            problems: member
-                .absence
-                .iter()
-                .chain(&member.files.read_errors)
-                .cloned()
-                .collect(),
-            ..Candidate::default()
-        };
-        if member.workspace.is_some() {
-            describe_files(member, &mut candidate);
+            has_files: files.report.is_some(),
+            log: log_facts(member),
+            database: files.database().and_then(database_facts),
+            // A copy of a database that etcd is writing to looks damaged, but shows that it works.
+            can_start: verdict.is_some_and(|verdict| verdict <= Verdict::Warning)
+                || (files.is_changing && is_running),
+            problems,
         }
-        if member.id.is_some_and(|id| corrupt.contains(&id)) {
-            (candidate.database, candidate.live) = (None, None);
-            candidate
-                .problems
-                .push("a CORRUPT alarm names its database".to_owned());
-        }
-        candidate
     }
 
     /// Whether a database, which records no cluster id, has ever listed the owner of one of the logs.
@@ -258,88 +166,77 @@ impl Recovery {
                 .map(|member| &member.id)
                 .chain(&database.removed_members)
         };
-        let mut owners = self.members.iter().filter_map(log_owner).peekable();
+        let owners = self.members.iter().filter_map(|m| m.files.log_owner());
+        let mut owners = owners.peekable();
         owners.peek().is_none() || owners.any(|owner| ids().any(|id| *id == owner.to_string()))
     }
 }
 
-fn describe_files(member: &Member, candidate: &mut Candidate) {
-    let (files, problems) = (&member.files, &mut candidate.problems);
+fn record(entry: ListedMember) -> MemberRecord {
+    MemberRecord {
+        target: Target {
+            name: entry.name,
+            peer_urls: entry.peer_urls,
+            client_urls: entry.client_urls,
+        },
+        ..MemberRecord::default()
+    }
+}
+
+fn file_problems(files: &MemberFiles) -> Vec<String> {
+    let mut problems = files.read_errors.clone();
     let Some(report) = &files.report else {
         problems.push("it has no data".to_owned());
-        return;
+        return problems;
     };
-    candidate.database = files.database().and_then(sound);
-    if let Some(database) = files.database().filter(|_| candidate.database.is_none()) {
-        let kinds: Vec<_> = database
-            .fault_counts
-            .keys()
-            .map(|kind| kind.replace('_', " "))
-            .collect();
+    if let Some(database) = files.database().filter(|report| sound(report).is_none()) {
+        let kinds = database.fault_counts.keys();
+        let kinds: Vec<_> = kinds.map(|kind| kind.replace('_', " ")).collect();
         problems.push(format!("its database is damaged ({})", kinds.join(", ")));
     }
-    let log_faults = report
-        .wal
-        .iter()
-        .flat_map(|wal| &wal.faults)
-        .filter(|fault| !fault.is_before_start);
-    let faults = log_faults.clone().chain(&report.faults);
-    problems.extend(
-        faults
-            .filter(|fault| fault.severity > Severity::Note)
-            .map(|fault| fault.words.clone()),
-    );
-    let Some(wal) = &report.wal else { return };
-    candidate.cluster_id = wal.identity.map(|identity| ClusterId(identity.cluster_id));
-    let Some(replay) = &files.replay else { return };
-    // A member whose data was wiped starts a new log in term 1, and has forgotten what it confirmed.
-    let is_own = log_owner(member) == member.id && replay.end.term > 1;
-    if !is_own {
-        problems.push("its log does not hold this member's history".to_owned());
-    }
-    let is_cut = log_faults.count() > 0
-        || files.read_errors.iter().any(|error| error.contains("wal/"))
-        || report
-            .faults
-            .iter()
-            .any(|fault| matches!(fault.kind, FileFaultKind::DatabaseAheadOfWal { .. }));
-    candidate.log = Some(Log {
-        end: LogPosition {
-            term: replay.end.term,
-            index: replay.end.index,
-        },
-        commit: wal.hard_state.map_or(0, |state| state.commit),
-        replayable_from: replay.starts.first().map(|start| start.index),
-        has_full_history: replay.has_full_history && replay.end.term > 1,
-        is_complete: is_own && !is_cut,
+    let log_faults = report.wal.iter().flat_map(|wal| &wal.faults);
+    let faults = log_faults
+        .chain(&report.faults)
+        .filter(|fault| !fault.is_before_start && fault.severity > Severity::Note);
+    problems.extend(faults.map(|fault| fault.words.clone()));
+    problems
+}
+
+fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
+    let (files, report) = (&member.files, member.files.report.as_ref()?);
+    let (wal, replay) = (report.wal.as_ref()?, files.replay.as_ref());
+    let ending_of = |kind: &FileFaultKind| match kind {
+        FileFaultKind::TornTail | FileFaultKind::BytesBehindEnd => Ending::Torn,
+        _ => Ending::Cut,
+    };
+    let faults = wal.faults.iter().filter(|fault| !fault.is_before_start);
+    let mut others = report.faults.iter().map(|fault| &fault.kind);
+    let is_cut = files.read_errors.iter().any(|error| error.contains("wal/"))
+        || others.any(|kind| matches!(kind, FileFaultKind::DatabaseAheadOfWal { .. }));
+    let oldest_start = replay.and_then(|replay| Some(replay.starts.first()?.index));
+    let only_start = wal.last_snapshot.filter(|_| {
+        let version = member.version;
+        version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version))
     });
-    // A copy of a database that etcd is writing to looks damaged, but shows that the member works.
-    let is_working = files.is_changing && candidate.presence == Presence::Running;
-    candidate.is_intact = is_own && (report.verdict <= Verdict::Warning || is_working);
+    let replayable_from = oldest_start.map(|oldest| only_start.map_or(oldest, |only| only.index));
+    Some(LogFacts {
+        owner: files.log_owner()?,
+        cluster_id: ClusterId(wal.identity?.cluster_id),
+        history: files.history.as_ref()?,
+        ending: match faults.map(|fault| ending_of(&fault.kind)).max() {
+            _ if wal.is_damaged_from_start() => Ending::Damaged,
+            _ if is_cut => Ending::Cut,
+            ending => ending.unwrap_or(Ending::Clean),
+        },
+        replayable_from,
+        has_full_history: replay.is_some_and(|replay| replay.has_full_history)
+            && replayable_from == Some(0),
+    })
 }
 
-fn log_owner(member: &Member) -> Option<MemberId> {
-    Some(MemberId(
-        member
-            .files
-            .report
-            .as_ref()?
-            .wal
-            .as_ref()?
-            .identity?
-            .member_id,
-    ))
-}
-
-/// An entry that only a log mentions has no URL, and its id as its name.
-fn is_entry_of(member: &Member, entry: &ListedMember) -> bool {
-    member.is_at(&entry.peer_urls)
-        || entry.peer_urls.is_empty()
-            && (member.name() == entry.name || log_owner(member) == Some(entry.id))
-}
-
-fn entries(identity: &Identity) -> Vec<ListedMember> {
-    let entries = identity.members.iter().map(|member| ListedMember {
+fn database_facts(report: &DbReport) -> Option<DatabaseFacts> {
+    let identity = identity(report)?;
+    let members = identity.members.iter().map(|member| ListedMember {
         id: member.id.parse().unwrap_or_default(),
         name: member.name.clone(),
         peer_urls: member.peer_urls.clone(),
@@ -350,5 +247,17 @@ fn entries(identity: &Identity) -> Vec<ListedMember> {
             None => member.is_learner,
         },
     });
-    entries.collect()
+    let removed = identity.removed_members.iter();
+    let alarms = identity.alarms.iter();
+    let corrupt = alarms.filter(|alarm| alarm.alarm == AlarmKind::Corrupt);
+    Some(DatabaseFacts {
+        state: Database {
+            applied_index: identity.consistent_index.unwrap_or(0),
+            revision: files::revision(report).unwrap_or(0),
+        },
+        is_sound: sound(report).is_some(),
+        members: members.collect(),
+        removed: removed.filter_map(|id| id.parse().ok()).collect(),
+        corrupt: corrupt.map(|alarm| MemberId(alarm.member_id)).collect(),
+    })
 }

@@ -13,9 +13,11 @@ use cli::output::Printer;
 use cli::system::{Lock, make_private_folder, private_file};
 use cluster::etcd::EtcdClient;
 use cluster::machine::Metadata;
+use diagnosis::model::MemberId;
 use diagnosis::recovery::Database;
 use etcd_files::{
-    CheckOptions, DbReport, FilesReport, Identity, InspectOptions, Verdict, WalReplay, segment_name,
+    CheckOptions, DbReport, FilesReport, Identity, InspectOptions, Verdict, WalHistory, WalReplay,
+    WalScan, segment_name,
 };
 use indicatif::ProgressBar;
 
@@ -75,6 +77,7 @@ pub(crate) struct MemberFiles {
     pub is_changing: bool,
     pub read_errors: Vec<String>,
     pub report: Option<FilesReport>,
+    pub history: Option<WalHistory>,
     pub replay: Option<WalReplay>,
 }
 
@@ -141,13 +144,15 @@ impl MemberFiles {
             .get("snap/db")
             .is_some_and(|file| Some(file.1) != now);
         let directory = self.directory.clone();
-        (self.report, self.replay) = blocking(move || {
+        (self.report, self.history, self.replay) = blocking(move || {
             let report = etcd_files::inspect(&directory, &InspectOptions::default(), &|_| {})?;
-            let replay = match &report.wal {
-                Some(wal) => WalReplay::read(&directory.join("wal"), wal, &report.raft_snapshots),
-                None => Ok(None),
+            let Some(wal) = &report.wal else {
+                return Ok((Some(report), None, None));
             };
-            Ok((Some(report), replay.map_err(local_error(&directory))?))
+            let scan = WalScan::read(&directory.join("wal"), wal);
+            let scan = scan.map_err(local_error(&directory))?;
+            let replay = WalReplay::of(&scan, wal, &report.raft_snapshots);
+            Ok((Some(report), Some(scan.history), replay))
         })
         .await?;
         Ok(())
@@ -156,6 +161,12 @@ impl MemberFiles {
     /// Makes the next refresh copy the end of the log, which a coarse timestamp may show as unchanged.
     pub(crate) fn forget_last_segment(&mut self) {
         self.listing.pop_last();
+    }
+
+    /// The member that its log belongs to.
+    pub fn log_owner(&self) -> Option<MemberId> {
+        let wal = self.report.as_ref()?.wal.as_ref()?;
+        Some(MemberId(wal.identity?.member_id))
     }
 
     /// The check of the database, whether that is sound or not.
@@ -195,13 +206,43 @@ pub(crate) async fn check_database(path: &Path, printer: Printer) -> Result<DbRe
     .await
 }
 
+/// The history in a member's log, without copying its database. `None` if the log is not sound.
+pub(crate) async fn read_history(
+    workspace: &Workspace,
+    copies: &CopyDirectory,
+) -> Result<Option<WalHistory>, ShownError> {
+    let directory = copies.path.join("log");
+    let _ = fs::remove_dir_all(&directory);
+    make_private_folder(&directory).map_err(local_error(&directory))?;
+    for (name, (path, metadata)) in list(workspace).await? {
+        let Some(copy) = name.strip_prefix("wal/").map(|name| directory.join(name)) else {
+            continue;
+        };
+        let hidden = ProgressBar::hidden();
+        let copied = workspace.download(&path, metadata.size_bytes, &copy, &hidden);
+        copied
+            .await?
+            .map_err(|error| workspace.error(&format!("read \"{path}\""), error))?;
+    }
+    blocking(move || {
+        let read = || {
+            let report = etcd_files::check_wal(&directory, None, &|_| {})?;
+            let scan = WalScan::read(&directory, &report)?;
+            Ok((report.verdict == Verdict::Sound).then_some(scan.history))
+        };
+        read().map_err(local_error(&directory))
+    })
+    .await
+}
+
 /// Streams a member's snapshot to `path`, which only ever holds a verified one.
 pub(crate) async fn save_snapshot(
     client: &EtcdClient,
     path: &Path,
+    copies: &CopyDirectory,
     printer: Printer,
 ) -> Result<Database, ShownError> {
-    let partial = path.with_extension("db.part");
+    let partial = copies.path.join("snapshot.db.part");
     let file = private_file()
         .write(true)
         .create(true)
@@ -224,7 +265,10 @@ pub(crate) async fn save_snapshot(
     let database = sound(&report)
         .filter(|_| report.trailer.is_some())
         .ok_or_else(|| {
-            ShownError::failed(format!("the snapshot \"{}\" is damaged", partial.display()))
+            ShownError::failed(format!(
+                "the snapshot from {} is damaged",
+                client.endpoint()
+            ))
         })?;
     fs::rename(&partial, path).map_err(local_error(path))?;
     Ok(database)

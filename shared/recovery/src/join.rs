@@ -17,6 +17,7 @@ use replacement::session::Session;
 use replacement::state::Earlier;
 use replacement::steps::{Facts, StepFailure, StepId};
 
+use crate::member::Member;
 use crate::plan::rejoins;
 use crate::session::Recovery;
 
@@ -44,7 +45,7 @@ impl Recovery {
                 let answer = async {
                     let client = self
                         .cluster
-                        .client(&self.first_endpoint()?.to_string())
+                        .client(&self.endpoint_of(self.first())?.to_string())
                         .await?;
                     let header = client.read(false).await?.header;
                     Ok::<_, ShownError>((client, header))
@@ -224,30 +225,36 @@ impl Recovery {
     }
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
+        let seed = self.joined_member().unwrap_or(self.first());
         self.wait_for("waiting for the new cluster", async || {
             let cluster = Cluster::new(self.cluster.settings().clone());
-            let observation = cluster.observe_at(vec![self.first_endpoint()?]).await?;
+            let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
             match observation.cluster_id == self.record.new_cluster {
                 true => Ok((cluster, observation)),
                 false => Err(ShownError::failed(format!(
                     "{} does not answer as its member",
-                    self.first().name()
+                    seed.name()
                 ))),
             }
         })
         .await
     }
 
-    fn first_endpoint(&self) -> Result<Endpoint, ShownError> {
-        let first = self.first();
-        let known = first
+    /// A member through which others can join, preferably the first one.
+    pub(crate) fn joined_member(&self) -> Option<&Member> {
+        let mut members = std::iter::once(self.first()).chain(&self.members);
+        members.find(|member| member.record.has_joined && member.node.is_some())
+    }
+
+    pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
+        let known = member
             .seen(&self.observation)
             .and_then(|seen| seen.endpoint.as_ref());
-        let url = known.or(first.record.target.client_urls.first());
+        let url = known.or(member.record.target.client_urls.first());
         Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
     }
 
-    fn definition(&self, position: usize) -> Result<Saved, ShownError> {
+    pub(crate) fn definition(&self, position: usize) -> Result<Saved, ShownError> {
         let name = self.members[position].name();
         self.saved(position)?
             .ok_or_else(|| ShownError::failed(format!("the journal has no definition of {name}")))

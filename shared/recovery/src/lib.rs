@@ -8,8 +8,10 @@
 
 mod distributions;
 mod evidence;
+mod fence;
 mod files;
 mod join;
+mod lost_member;
 mod member;
 mod plan;
 mod programs;

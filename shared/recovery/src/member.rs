@@ -5,6 +5,7 @@
 use base::error::ShownError;
 use diagnosis::model::{
     MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation, Refusal, RefusalId,
+    Version,
 };
 use replacement::node::{self, MemberManager, Opened, Opening, Places};
 use replacement::node_view::{NodeView, RuntimeState};
@@ -23,6 +24,8 @@ pub(crate) struct Member {
     /// Its id in the newest member list.
     pub id: Option<MemberId>,
     pub process: Option<ProcessObservation>,
+    /// Its etcd release, as found before it was stopped.
+    pub version: Option<Version>,
     /// `None` if its node is unreachable, or its distribution has its own recovery command.
     pub node: Option<Node>,
     /// `None` if its files cannot be read.
@@ -97,6 +100,7 @@ impl Member {
         Ok(Self {
             record,
             process,
+            version: member.node.as_ref().and_then(|node| node.view.etcd_version),
             ..member
         })
     }
@@ -193,9 +197,17 @@ impl Member {
             .process
             .as_ref()
             .and_then(|process| process.node.as_deref());
+        let ids = [self.id, self.files.log_owner()];
         self.name() == name
             || node == Some(name)
-            || self.id.is_some_and(|id| id.to_string() == name)
+            || ids.into_iter().flatten().any(|id| id.to_string() == name)
+    }
+
+    /// Its part of an `--initial-cluster` value.
+    pub fn peers(&self) -> String {
+        let urls = self.record.target.peer_urls.iter();
+        let pairs = urls.map(|url| format!("{}={url}", self.name()));
+        pairs.collect::<Vec<_>>().join(",")
     }
 
     pub fn is_at(&self, peer_urls: &[String]) -> bool {

@@ -7,7 +7,7 @@ use base::human::human_bytes;
 use base::shell::quote;
 use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
-    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, has_quorum, start_command,
+    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
 };
 use replacement::node::LOCK_FILE;
 use replacement::steps::StepFailure;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::distributions;
 use crate::files::{check_database, identity, sound};
 use crate::member::Member;
-use crate::programs::Programs;
+use crate::programs::{Needs, Programs};
 use crate::session::Recovery;
 
 /// A log segment and the next one, which etcd preallocates.
@@ -71,8 +71,11 @@ impl Recovery {
             .iter()
             .find_map(|member| member.cluster_id);
         self.check_nodes()?;
-        let source = self.choose(&evidence)?;
-        self.check_unreached_are_silent()?;
+        // The flags that these refusals suggest must not be offered while the cluster is running.
+        let source = match self.choose(&evidence) {
+            Err(failure) if !is_about_unreached(&failure) => return Err(failure),
+            source => self.check_unreached_are_silent().await.and(source)?,
+        };
         plan.source = Some(self.describe(source));
         plan.loss = Some(evidence.loss(source, None));
         self.record.first = self.choose_first(source)?;
@@ -82,6 +85,7 @@ impl Recovery {
             .filter(|member| rejoins(member) && member.name() != self.first().name());
         let members = std::iter::once(self.first()).chain(others);
         plan.members = members.map(|member| member.name().to_owned()).collect();
+        self.check_snapshot_version()?;
         self.check_space(source)?;
         self.check_login()?;
         let _progress = self.printer.progress("looking for etcd's binaries", None);
@@ -90,7 +94,11 @@ impl Recovery {
             .iter()
             .flat_map(|member| &member.record.target.peer_urls);
         let peers_use_tls = urls.all(|url| url.starts_with("https://"));
-        self.programs = Programs::find(self.first(), &self.record.choices, peers_use_tls).await?;
+        let needs = Needs {
+            peers_use_tls,
+            replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
+        };
+        self.programs = Programs::find(self.first(), &self.record.choices, needs).await?;
         Ok(())
     }
 
@@ -118,31 +126,27 @@ impl Recovery {
         refuse(refusal.with([format!("kubectl etcd-health db {}", quote(&path))]))
     }
 
-    pub(crate) fn check_quorum_is_lost(&self) -> Result<(), StepFailure> {
-        if !has_quorum(&self.observation) {
-            return Ok(());
+    fn check_snapshot_version(&self) -> Result<(), StepFailure> {
+        let written_by = self.snapshot.as_ref().and_then(identity).and_then(|found| {
+            let version = found.storage_version.as_ref();
+            version.or(found.cluster_version.as_ref())?.parse().ok()
+        });
+        let minors = written_by.zip(self.first().version);
+        match minors.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
+            Some((snapshot, member)) if snapshot > member => refuse(Refusal::new(
+                RefusalId::CannotRecoverHere,
+                format!(
+                    "the snapshot was taken on etcd {}.{}, but {} runs the older etcd {}.{}",
+                    snapshot.0,
+                    snapshot.1,
+                    self.first().name(),
+                    member.0,
+                    member.1
+                ),
+                "change the members to the snapshot's etcd version, or use an older snapshot",
+            )),
+            _ => Ok(()),
         }
-        let refusal = Refusal::new(
-            RefusalId::HasQuorum,
-            "the cluster still has a quorum",
-            "replace broken members one at a time with `kubectl etcd-replace node NAME`. To restore a snapshot over a working cluster, stop its members first",
-        );
-        refuse(refusal.with([self.options.health_command()]))
-    }
-
-    /// A member that cannot be stopped would keep serving old data.
-    pub(crate) fn check_unreached_are_silent(&self) -> Result<(), StepFailure> {
-        let mut unreached = self.members.iter().filter(|member| member.node.is_none());
-        let responds = |member: &&Member| {
-            member
-                .seen(&self.observation)
-                .is_some_and(|seen| seen.answered() || seen.peer_tls.value().is_some())
-        };
-        unreached.find(responds).map_or(Ok(()), |member| refuse(Refusal::new(
-            RefusalId::NodeUnreachable,
-            format!("{} is still running, but its node was not reached, so it can be neither read nor stopped", member.name()),
-            "make the node reachable with `--ssh USER@HOST` or `--docker-host URL`",
-        )))
     }
 
     fn check_nodes(&self) -> Result<(), StepFailure> {
@@ -216,6 +220,12 @@ impl Recovery {
                 start_command(&self.observation, member.process.as_ref()?)
             });
             return refuse(refusal.with(commands));
+        }
+        if let Some((refusal, member)) = blocker.clone().zip(evidence.suggested_source()) {
+            let name = quote(&member.name);
+            let remedy = format!("{}. {name} has the most data", refusal.remedy);
+            let command = format!("recover --dry-run --source {name}");
+            return refuse(Refusal { remedy, ..refusal }.with([self.options.command(&command)]));
         }
         if let Some(refusal) = distributions::refusal(&self.observation, evidence) {
             return refuse(refusal);
@@ -375,6 +385,20 @@ impl Recovery {
             None => base,
         }
     }
+}
+
+/// Whether a refusal could be replaced by what the members that were not reached respond.
+fn is_about_unreached(failure: &StepFailure) -> bool {
+    let StepFailure::Refused(refusals) = failure else {
+        return false;
+    };
+    let mut ids = refusals.iter().map(|refusal| refusal.id);
+    ids.any(|id| {
+        matches!(
+            id,
+            RefusalId::OldMajorityMayLive | RefusalId::NewerDataExists
+        )
+    })
 }
 
 /// Learners stay stopped, because joining them would make them voters.

@@ -7,7 +7,8 @@ use std::path::Path;
 
 use base::error::ShownError;
 use cluster::machine::{CommandOutput, HELPER_INPUT};
-use diagnosis::model::{Refusal, RefusalId, Version};
+use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
+use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
 use replacement::steps::StepFailure;
 
 use crate::member::Member;
@@ -33,6 +34,16 @@ const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
 pub(crate) struct Programs {
     pub etcd: Program,
     pub restore: Program,
+    /// What the replaying etcd needs in order to accept everything that the members accepted.
+    pub etcd_flags: Vec<String>,
+}
+
+/// What the replay requires of the node and its etcd.
+#[derive(Clone, Copy)]
+pub(crate) struct Needs {
+    pub peers_use_tls: bool,
+    /// Whether the replayed part of the log adds a learner.
+    pub replays_a_learner: bool,
 }
 
 /// A program on the node, or one that is sent along and runs from memory.
@@ -97,17 +108,47 @@ impl Programs {
     pub async fn find(
         member: &Member,
         choices: &Choices,
-        peers_use_tls: bool,
+        needs: Needs,
     ) -> Result<Self, StepFailure> {
-        let needs_replay = choices.snapshot.is_none() || choices.source.is_some();
-        Ok(Self {
+        let mut programs = Self {
             restore: restore_tool(member, choices).await?,
-            etcd: match needs_replay {
-                true => server(member, choices, peers_use_tls).await?,
-                false => Program::default(),
-            },
-        })
+            ..Self::default()
+        };
+        if choices.snapshot.is_none() || choices.source.is_some() {
+            let (node, workspace) = member.reached()?;
+            programs.etcd = server(member, choices, needs).await?;
+            let help = programs.etcd.ask(workspace, &["--help"]).await?;
+            programs.etcd_flags = replay_flags(&help, &node.view.settings);
+        }
+        Ok(programs)
     }
+}
+
+/// etcd 3.6 does not start with more learners, or more v2 data, than these flags allow.
+fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
+    let flags = [
+        ("max-learners", Some("255")),
+        ("v2-deprecation", settings.get("v2-deprecation")),
+    ];
+    let known = flags
+        .into_iter()
+        .filter(|(flag, _)| help.contains(&format!("--{flag} ")));
+    known
+        .filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)))
+        .collect()
+}
+
+/// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
+fn version_in(text: &str) -> Option<Version> {
+    let lines = text.lines().filter(|line| line.starts_with("etcd"));
+    lines
+        .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
+        .next()
+}
+
+/// An older tool writes a member list that a newer server does not read.
+fn can_restore_for(tool: Option<Version>, server: Option<Version>) -> bool {
+    tool.map(Version::minor_pair) >= server.map(Version::minor_pair)
 }
 
 async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, StepFailure> {
@@ -117,17 +158,22 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Ste
             .ask(workspace, &["snapshot", "restore", "--help"])
             .await?;
         if help.contains("--bump-revision") {
-            return Ok(program);
+            let version = version_in(&program.ask(workspace, &["version"]).await?);
+            if can_restore_for(version, member.version) {
+                return Ok(program);
+            }
         }
     }
     let place = &node.view.place;
     let sentence = match &choices.etcdutl {
         Some(path) => format!(
-            "\"{}\" does not run on the node of {}, or does not support `--bump-revision`",
+            "\"{}\" does not run on the node of {}, does not support `--bump-revision`, or is older than that member's etcd",
             path.display(),
             member.name()
         ),
-        None => format!("{place} has no etcdutl or etcdctl that supports `--bump-revision`"),
+        None => format!(
+            "{place} has no etcdutl or etcdctl of its own version that supports `--bump-revision`"
+        ),
     };
     // The etcdutl of 3.5 also restores the snapshots of 3.4.
     let version = node
@@ -142,32 +188,30 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Ste
     ))
 }
 
-async fn server(
-    member: &Member,
-    choices: &Choices,
-    peers_use_tls: bool,
-) -> Result<Program, StepFailure> {
+async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Program, StepFailure> {
     let (node, workspace) = member.reached()?;
-    let Some(wanted) = node.view.etcd_version else {
+    let Some(own) = node.view.etcd_version else {
         return refuse(Refusal::new(
             RefusalId::NoRestoreTool,
             format!("the etcd version of {} is unknown", node.view.place),
             "check that its image or binary is present on the node",
         ));
     };
+    let fixed = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
+    let fixed = |version| fixed(version).filter(|_| needs.replays_a_learner);
     for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
-        let text = program.ask(workspace, &["--version"]).await?;
-        let version = text
-            .lines()
-            .find_map(|line| line.strip_prefix("etcd Version:")?.parse().ok());
-        if version.map(Version::minor_pair) == Some(wanted.minor_pair()) {
-            return isolate(program, workspace, peers_use_tls).await;
+        let version = version_in(&program.ask(workspace, &["--version"]).await?);
+        if version.is_some_and(|v| v.minor_pair() == own.minor_pair() && fixed(v).is_none()) {
+            return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
-    let sentence = format!(
-        "no etcd {wanted} binary could be run on the node of {} to replay the log",
-        member.name()
-    );
+    let (name, wanted) = (member.name(), fixed(own).unwrap_or(own));
+    let sentence = match wanted == own {
+        true => {
+            format!("no etcd {own} binary could be run on the node of {name} to replay the log")
+        }
+        false => format!("the log adds a learner, and etcd {own} on {name} cannot replay that"),
+    };
     refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
@@ -272,4 +316,32 @@ async fn from_image(
     }
     machine.run(&["rmdir", IMAGE_MOUNT]).await?;
     Ok(program)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_tool_must_be_as_new_as_the_server() {
+        let tool = version_in("etcdctl version: 3.4.45\nAPI version: 3.4\n");
+        let server = |text| version_in(text);
+        assert!(can_restore_for(tool, server("etcd Version: 3.4.23\n")));
+        assert!(!can_restore_for(tool, server("etcd Version: 3.6.14\n")));
+        assert!(!can_restore_for(None, server("etcd Version: 3.5.16\n")));
+    }
+
+    #[test]
+    fn the_replay_gets_only_the_flags_that_its_etcd_knows() {
+        let settings = EtcdConfig::from_command(["--v2-deprecation=write-only-skip-check"], []);
+        let help = "  --max-learners '1'\n  --v2-deprecation 'write-only'\n";
+        assert_eq!(
+            replay_flags(help, &settings),
+            [
+                "--max-learners=255",
+                "--v2-deprecation=write-only-skip-check"
+            ]
+        );
+        assert_eq!(replay_flags("  --name 'default'\n", &settings), [""; 0]);
+    }
 }

@@ -10,7 +10,8 @@ use base::error::ShownError;
 use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use cluster::machine::{CommandOutput, Machine, Socket};
 use diagnosis::model::{ClusterId, ProbeErrorKind};
-use diagnosis::recovery::{BaseData, REVISION_BUMP, Source};
+use diagnosis::recovery::{BaseData, Database, REVISION_BUMP, Source};
+use etcd_files::ChangeKind;
 use replacement::node::fatal_words;
 
 use crate::files::{self, local_error, save_snapshot};
@@ -28,10 +29,7 @@ impl Recovery {
     /// Returns a snapshot of the source on this machine, and its revision.
     pub(crate) async fn materialize(&self, source: Source) -> Result<(PathBuf, i64), ShownError> {
         let base = self.evidence()?.base(source);
-        let path = self
-            .options
-            .snapshot_dir
-            .join(format!("etcd-{}.db", self.holder.run));
+        let path = self.snapshot_path("");
         match (source.log, source.base) {
             (Some(member), _) => {
                 let end = self.stage(source.base, base.applied_index, member).await?;
@@ -50,6 +48,23 @@ impl Recovery {
         }
     }
 
+    /// Where this run keeps a snapshot on this machine.
+    pub(crate) fn snapshot_path(&self, suffix: &str) -> PathBuf {
+        let name = format!("etcd-{}{suffix}.db", self.holder.run);
+        self.options.snapshot_dir.join(name)
+    }
+
+    /// Whether etcd meets the addition of a learner when it replays `source`.
+    pub(crate) fn replays_a_learner(&self, source: Source, base: Database) -> bool {
+        let adds_learner = |member: usize| {
+            let files = &self.members[member].files;
+            let start = files.replay.as_ref()?.start_for(base.applied_index)?;
+            let mut changes = files.history.as_ref()?.member_changes().iter();
+            changes.find(|c| c.kind == ChangeKind::AddLearner && c.position.index > start.index)
+        };
+        source.log.and_then(adds_learner).is_some()
+    }
+
     /// Assembles a data directory in which the whole log is committed. Returns its last index.
     async fn stage(
         &self,
@@ -61,10 +76,7 @@ impl Recovery {
         let files = &self.members[log].files;
         let parts = || {
             let replay = files.replay.as_ref()?;
-            let start = replay
-                .starts
-                .iter()
-                .rfind(|start| start.index <= applied_index)?;
+            let start = replay.start_for(applied_index)?;
             let segments = files
                 .report
                 .as_ref()?
@@ -148,7 +160,7 @@ impl Recovery {
     /// Runs etcd alone on the staged copy and saves its snapshot. Returns the revision.
     async fn replay(&self, end: u64, snapshot: &Path) -> Result<i64, ShownError> {
         let (_, workspace) = self.first().reached()?;
-        let arguments = [
+        let fixed = [
             &format!("--data-dir={}", workspace.scratch),
             &format!("--listen-client-urls=unix://{SOCKET}"),
             &format!("--advertise-client-urls=unix://{SOCKET}"),
@@ -161,9 +173,11 @@ impl Recovery {
             "--logger=zap",
             "--log-level=error",
         ];
+        let flags = self.programs.etcd_flags.iter().map(String::as_str);
+        let arguments: Vec<_> = fixed.into_iter().chain(flags).collect();
         let save = async {
             let client = self.replayed_client(workspace, end).await?;
-            Ok(save_snapshot(&client, snapshot, self.printer)
+            Ok(save_snapshot(&client, snapshot, &self.copies, self.printer)
                 .await?
                 .revision)
         };
@@ -255,7 +269,7 @@ impl Recovery {
                 "--initial-advertise-peer-urls={}",
                 target.peer_urls.join(",")
             ),
-            &format!("--initial-cluster={}", self.initial_cluster()),
+            &format!("--initial-cluster={}", self.first().peers()),
             // With the old token, the old members could take the new cluster for their own.
             &format!("--initial-cluster-token=recovered-{}", self.holder.token),
             &format!(
@@ -286,15 +300,6 @@ impl Recovery {
         ))
     }
 
-    pub(crate) fn initial_cluster(&self) -> String {
-        let target = &self.first().record.target;
-        let pairs = target
-            .peer_urls
-            .iter()
-            .map(|url| format!("{}={url}", target.name));
-        pairs.collect::<Vec<_>>().join(",")
-    }
-
     async fn empty_scratch(&self) -> Result<&Workspace, ShownError> {
         let (_, workspace) = self.first().reached()?;
         workspace.remove_scratch().await?;
@@ -303,7 +308,8 @@ impl Recovery {
     }
 }
 
-/// Gives the restored files the owner, mode and SELinux label of the old ones, and syncs them.
+/// Gives the restored files the owner and SELinux label of the old ones, and syncs them. They hold
+/// every Secret, so only the owner gets access, whatever the old modes were.
 async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
     let places = &workspace.places;
     let existing =
@@ -318,11 +324,16 @@ async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
         let directory = workspace.scratch_path(&format!("{RESTORED}{name}"));
         for (file, _) in workspace.files(&directory).await? {
             workspace
-                .helper(&["like", &old_file, &format!("{directory}/{file}")])
+                .helper(&[
+                    "like",
+                    &old_file,
+                    &format!("{directory}/{file}"),
+                    "--private",
+                ])
                 .await?;
         }
         workspace
-            .helper(&["like", &old_directory, &directory])
+            .helper(&["like", &old_directory, &directory, "--private"])
             .await?;
     }
     Ok(())

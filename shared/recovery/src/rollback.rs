@@ -10,24 +10,54 @@ use replacement::journal::Outcome;
 use replacement::run::stamp;
 use replacement::steps::StepFailure;
 
+use crate::files::read_history;
 use crate::plan::{refuse, rejoins};
 use crate::record::Step;
 use crate::session::Recovery;
 
 impl Recovery {
-    /// Whether the new cluster may have accepted writes.
-    pub(crate) fn has_started(&self) -> bool {
+    /// Whether the new cluster was started, or that was attempted.
+    pub fn has_started(&self) -> bool {
         self.record.step >= Step::Start
     }
 
-    /// Whether the new cluster was never started, or was destroyed with its only member.
+    /// Whether a rollback may be possible. After an attempt to start the new cluster, only its log
+    /// shows that.
     pub fn can_roll_back(&self) -> bool {
-        !self.has_started()
-            || (self.is_only_member_unreachable() && self.is_destroyed(self.first()))
+        !self.has_started() || self.is_new_cluster_destroyed() || self.is_start_pending()
+    }
+
+    fn is_new_cluster_destroyed(&self) -> bool {
+        self.is_only_member_unreachable() && self.is_destroyed(self.first())
+    }
+
+    fn is_start_pending(&self) -> bool {
+        let first = self.first();
+        self.record.step == Step::Start && !first.record.has_joined && first.node.is_some()
+    }
+
+    /// Stops the first member and returns to the step before its start, unless it has taken a write.
+    async fn undo_start(&mut self) -> Result<(), StepFailure> {
+        let (node, workspace) = self.first().reached()?;
+        let is_unused = async || {
+            let history = read_history(workspace, &self.copies).await?;
+            let is_whole = history.filter(|history| history.offset() == 0);
+            Ok::<_, ShownError>(is_whole.is_some_and(|history| !history.has_writes()))
+        };
+        // The first check leaves a cluster that is in use running. Only the second proves anything.
+        if !self.has_new_data(node) || !is_unused().await? {
+            return Ok(());
+        }
+        node.manager.stop().await?;
+        if is_unused().await? {
+            self.record.step = Step::Swap;
+            self.store()?;
+        }
+        Ok(())
     }
 
     /// Whether the first member is unreachable while all others still have their old data in place.
-    fn is_only_member_unreachable(&self) -> bool {
+    pub(crate) fn is_only_member_unreachable(&self) -> bool {
         let mut others = self.members.iter().filter(|member| {
             member.record.address.is_some() && member.name() != self.first().name()
         });
@@ -51,7 +81,8 @@ impl Recovery {
             .members
             .iter()
             .any(|member| rejoins(member) && !member.record.has_joined);
-        if !has_joins || !self.is_first_unreachable() {
+        let was_removed = self.is_destroyed(self.first()) && self.joined_member().is_some();
+        if !has_joins || was_removed || !self.is_first_unreachable() {
             return Ok(());
         }
         let name = self.first().name();
@@ -61,16 +92,16 @@ impl Recovery {
         .hinted("Bring its node back, then resume.");
         Err(error.hinted(match self.is_only_member_unreachable() {
             true => format!("If that machine is permanently lost, roll back and recover again:\n  {} --destroyed {}", self.command("rollback"), quote(name)),
-            false => format!(
-                "If that machine is permanently lost, continue by hand. The recovered data is in \"{}\", and a member that has joined may have newer writes.\n  kubectl etcd-health explain quorum-lost",
-                self.data()?.snapshot.display()
-            ),
+            false => format!("If that machine is permanently lost, run:\n  {} --destroyed {}", self.command("resume"), quote(name)),
         }))
     }
 
     /// Puts every member back as it was found.
     pub async fn roll_back(&mut self) -> Result<(), StepFailure> {
-        if !self.can_roll_back() {
+        if self.is_start_pending() {
+            self.undo_start().await?;
+        }
+        if self.has_started() && !self.is_new_cluster_destroyed() {
             return refuse(Refusal::new(
                 RefusalId::TooLate,
                 "the new cluster has been started and may have accepted writes",
@@ -104,7 +135,20 @@ impl Recovery {
             node.manager.release().await?;
         }
         self.check_none_was_lost()?;
+        self.name_snapshots();
         Ok(self.finish(outcome)?)
+    }
+
+    /// They are kept, because one of them may be the only sound copy of the data.
+    fn name_snapshots(&self) {
+        let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
+        let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
+        for path in paths.filter(|path| path.exists()) {
+            self.printer.note(&format!(
+                "The snapshot {} was kept. It contains every Secret, so delete it when you no longer need it.",
+                path.display()
+            ));
+        }
     }
 
     /// Gives the first member its old data back, and removes the scratch directory.
@@ -117,6 +161,9 @@ impl Recovery {
                 // It is kept, because somebody may have started it by hand and written to it.
                 node.manager.stop().await?;
                 node.manager.set_aside(&stamp(Timestamp::now())).await?;
+            }
+            if let Some(saved) = self.saved(self.record.first)? {
+                node.manager.undo_start(&saved, &self.record.stamp).await?;
             }
             let old = workspace.places.beside(&self.old_data());
             if workspace.metadata(&old).await?.is_some() {

@@ -80,6 +80,9 @@ impl Recovery {
             self.prepare(&mut Plan::default()).await?;
         } else {
             self.hold_again().await?;
+            if !self.is_only_member_unreachable() {
+                self.remove_destroyed().await?;
+            }
             self.check_first_is_reachable()?;
         }
         self.run_steps().await
@@ -142,7 +145,7 @@ impl Recovery {
         // The quorum may have returned while the user was reading the plan.
         self.observation = self.cluster.observe_members(false).await?;
         self.check_quorum_is_lost()?;
-        self.check_unreached_are_silent()?;
+        self.check_unreached_are_silent().await?;
         for (position, candidate) in self.evidence()?.candidates.iter().enumerate() {
             // A running member can still serve a database that was deleted under it.
             let member = &self.members[position];
@@ -152,9 +155,9 @@ impl Recovery {
                     .seen(&self.observation)
                     .and_then(|seen| seen.endpoint.as_ref())
             {
-                let name = format!("etcd-{}-live-{position}.db", self.holder.run);
-                let path = self.options.snapshot_dir.join(name);
-                save_snapshot(&self.cluster.client(endpoint).await?, &path, self.printer).await?;
+                let path = self.snapshot_path(&format!("-live-{position}"));
+                let client = self.cluster.client(endpoint).await?;
+                save_snapshot(&client, &path, &self.copies, self.printer).await?;
                 self.printer.note(&format!(
                     "saved a snapshot of {} as {}",
                     member.name(),
@@ -336,7 +339,7 @@ impl Recovery {
 
     pub(crate) fn new_start(&self, node: &Node) -> NewStart {
         NewStart {
-            initial_cluster: self.initial_cluster(),
+            initial_cluster: self.first().peers(),
             removed: node.view.forbidden.clone(),
         }
     }

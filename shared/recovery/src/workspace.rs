@@ -14,7 +14,7 @@ use cluster::machine::{Machine, Metadata};
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use node_helper::Outcome;
-use replacement::node::Places;
+use replacement::node::{Places, RECOVERY_DIRECTORY};
 
 use crate::files::local_error;
 
@@ -35,7 +35,7 @@ pub(crate) struct Workspace {
 
 impl Workspace {
     pub fn new(machine: Arc<dyn Machine>, is_container: bool, places: Places, stamp: &str) -> Self {
-        let scratch = places.beside(&format!(".kubectl-etcd-recover.before-{stamp}"));
+        let scratch = places.beside(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
         Self {
             machine,
             is_container,

@@ -202,7 +202,8 @@ impl DataView {
             let stamp = path.rsplit_once(".before-").map(|(_, stamp)| stamp);
             stamp.is_some_and(|stamp| stamp >= since)
         };
-        self.aside.is_some() && self.set_aside.iter().any(is_of_run)
+        let is_data = |path: &&String| !path.contains(crate::node::RECOVERY_DIRECTORY);
+        self.aside.is_some() && self.set_aside.iter().filter(is_data).any(is_of_run)
     }
 }
 

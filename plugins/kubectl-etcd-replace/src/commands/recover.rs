@@ -242,7 +242,9 @@ fn conclude(
 fn failed(recovery: &Recovery, failure: StepFailure, printer: Printer) -> u8 {
     let code = recovery_text::failure(failure, printer);
     if !recovery.is_unfinished() {
-        printer.note("The members are as they were before this command.");
+        if !recovery.has_started() {
+            printer.note("The members are as they were before this command.");
+        }
         return code;
     }
     let mut text = format!(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::ClusterId;
+use crate::model::{ClusterId, MemberId, Version};
 
 /// A member and what was found in its files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -18,9 +18,43 @@ pub struct Candidate {
     pub database: Option<Database>,
     /// What the running process reports. It can be ahead of the files.
     pub live: Option<Database>,
-    /// Whether etcd can start from these files as this member.
+    /// Whether it is safe to start this member from its files.
     pub is_intact: bool,
     pub problems: Vec<String>,
+    pub history: Lineage,
+    /// Its id in the newest member list, or else in its log.
+    #[serde(skip)]
+    pub id: Option<MemberId>,
+    #[serde(skip)]
+    pub version: Option<Version>,
+    /// Whether etcd can start from these files, and they hold all that the member confirmed.
+    #[serde(skip)]
+    pub has_sound_files: bool,
+    /// Whether its own log ties its database to the source's history.
+    #[serde(skip)]
+    pub(super) is_database_verified: bool,
+    /// The index of the last write that its log, even a damaged one, shows to be committed.
+    #[serde(skip)]
+    pub(super) last_committed_write: u64,
+    /// Whether it may hold writes that the other history, if there is one, does not have.
+    #[serde(skip)]
+    pub(super) has_own_writes: bool,
+    /// An estimate of how much has been written to it, for comparing different histories.
+    #[serde(skip)]
+    pub(super) extent: u64,
+}
+
+/// How a member's files relate to the source's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Lineage {
+    /// The logs have an entry in common, and do not contradict each other.
+    Same,
+    /// There is nothing to compare.
+    #[default]
+    Unverified,
+    /// They cannot both come from one uninterrupted cluster.
+    Different,
 }
 
 /// A member's part in the old cluster.

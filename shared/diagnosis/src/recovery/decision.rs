@@ -1,30 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeSet;
-use std::fmt;
+//! Which data a recovery restores, and what that may lose.
 
-use base::human::counted;
-use serde::{Deserialize, Serialize};
-
-use super::candidate::{Candidate, Database, Log, Presence, Role};
-use crate::model::{Refusal, RefusalId};
+use super::candidate::{Candidate, Database, Lineage, Log, Role};
+use super::loss::{Loss, Uncertainty};
+use crate::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
 use crate::view::quorum_size;
 
 /// Everything that the decisions are based on.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Evidence {
     pub candidates: Vec<Candidate>,
     /// False if no sound database lists the members, or a log changes the list afterwards.
     /// Majorities cannot be counted then, so every member has to be accounted for.
     pub is_membership_settled: bool,
-    /// Whether a CORRUPT alarm says that the databases differ without naming the wrong one.
+    /// Whether databases of one history differ, and nothing shows which one is wrong.
     pub databases_disagree: bool,
+    /// A reason for which raft's guarantees may not hold for these members.
+    pub doubt: Option<Uncertainty>,
     /// The highest revision that a member reported before it was stopped.
     pub earlier_revision: i64,
     /// The file given with `--snapshot`.
     pub snapshot: Option<Database>,
     /// The position in `candidates` of the member given with `--source`.
-    #[serde(skip)]
     pub requested: Option<usize>,
 }
 
@@ -44,59 +42,6 @@ pub enum BaseData {
     Empty,
 }
 
-/// What can be said about acknowledged writes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case")]
-pub enum Loss {
-    /// It is proved that none is missing.
-    None,
-    AtLeast {
-        revisions: u64,
-    },
-    Unknown {
-        reason: Uncertainty,
-    },
-}
-
-/// Why there is no proof.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Uncertainty {
-    LogsNotRead(Vec<String>),
-    LogsNotReplayed(Vec<String>),
-    LogsChanged(Vec<String>),
-    DatabasesDisagree,
-    SnapshotOrigin,
-}
-
-impl fmt::Display for Loss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let logs = |what, names: &[String]| format!("these logs {what}: {}", names.join(", "));
-        let reason = match self {
-            Self::None => return f.write_str("No acknowledged write is missing."),
-            Self::AtLeast { revisions: 1 } => {
-                return f.write_str("At least 1 revision is missing.");
-            }
-            Self::AtLeast { revisions } => {
-                return write!(f, "At least {revisions} revisions are missing.");
-            }
-            Self::Unknown { reason } => match reason {
-                Uncertainty::LogsNotRead(names) => logs("were not read in full", names),
-                Uncertainty::LogsNotReplayed(names) => logs("were not replayed", names),
-                Uncertainty::LogsChanged(names) => logs("changed after they were read", names),
-                Uncertainty::DatabasesDisagree => "etcd had raised a CORRUPT alarm".to_owned(),
-                Uncertainty::SnapshotOrigin => {
-                    "a snapshot does not record which log it belongs to".to_owned()
-                }
-            },
-        };
-        write!(
-            f,
-            "It cannot be known whether acknowledged writes are missing, because {reason}."
-        )
-    }
-}
-
 impl Evidence {
     /// The data to restore: the log with the highest term and then index that can be replayed,
     /// unless a database is further ahead.
@@ -110,7 +55,10 @@ impl Evidence {
         }
         let members = (0..self.candidates.len())
             .rev()
-            .filter(|member| self.requested.is_none_or(|wanted| wanted == *member));
+            .filter(|member| match self.requested {
+                Some(wanted) => wanted == *member,
+                None => self.candidates[*member].history != Lineage::Different,
+            });
         let replay = members
             .clone()
             .filter_map(|member| Some((member, self.log(member)?.end, self.replay_of(member)?)))
@@ -128,7 +76,7 @@ impl Evidence {
     }
 
     /// A learner's log is never replayed: etcd cannot make a learner the only member.
-    fn replay_of(&self, member: usize) -> Option<Source> {
+    pub(super) fn replay_of(&self, member: usize) -> Option<Source> {
         let log = self
             .log(member)
             .filter(|_| self.candidates[member].role == Role::Voter)?;
@@ -154,16 +102,16 @@ impl Evidence {
                         own.end.term == log.end.term && applied <= own.end.index
                     })
                     || self.holds_every_write(log);
-                (reach.contains(&applied) && is_same_history).then_some((
-                    other == member,
-                    applied,
-                    other,
-                ))
+                let fits = reach.contains(&applied) && is_same_history;
+                let is_related = other == member || owner.history != Lineage::Different;
+                let rank = (owner.is_database_verified, other == member, applied, other);
+                (fits && is_related).then_some(rank)
             });
-        let database = fitting.max().map(|(.., other)| BaseData::Member(other));
-        database
-            .or(log.has_full_history.then_some(BaseData::Empty))
-            .map(source)
+        match fitting.max() {
+            Some((true, .., other)) => Some(source(BaseData::Member(other))),
+            _ if log.has_full_history => Some(source(BaseData::Empty)),
+            unverified => unverified.map(|(.., other)| source(BaseData::Member(other))),
+        }
     }
 
     /// The best member for a procedure that starts from one member's own files.
@@ -171,7 +119,7 @@ impl Evidence {
         let intact = self
             .candidates
             .iter()
-            .filter(|member| member.is_intact && member.role == Role::Voter);
+            .filter(|member| member.has_sound_files && member.role == Role::Voter);
         intact.max_by_key(|member| member.log.map(|log| log.end))
     }
 
@@ -202,7 +150,9 @@ impl Evidence {
             return Loss::AtLeast { revisions };
         }
         let ahead = self.ahead_of(source);
-        let reason = if !self.covers_every_quorum(has_complete_log) {
+        let reason = if let Some(doubt) = &self.doubt {
+            doubt.clone()
+        } else if !self.covers_every_quorum(has_complete_log) {
             Uncertainty::LogsNotRead(
                 self.names(|member| self.may_vote(member) && !has_complete_log(member)),
             )
@@ -214,25 +164,48 @@ impl Evidence {
             Uncertainty::SnapshotOrigin
         } else if self.databases_disagree {
             Uncertainty::DatabasesDisagree
+        } else if let Some(doubt) = self.doubt_about(source) {
+            doubt
         } else {
             return Loss::None;
         };
         Loss::Unknown { reason }
     }
 
+    /// Why the replay of a complete log may still miss a write.
+    fn doubt_about(&self, source: Source) -> Option<Uncertainty> {
+        let on_release = |member: &Candidate, releases: Releases| {
+            let is_affected = member.version.is_none_or(|own| releases.contains(own));
+            is_affected.then(|| Uncertainty::UnsafeRelease(vec![member.name.clone()]))
+        };
+        let of_database = || match source.base {
+            BaseData::Member(member) => match &self.candidates[member] {
+                owner if owner.is_database_verified => on_release(owner, INCONSISTENT_AFTER_CRASH),
+                owner => Some(Uncertainty::HistoriesUnverified(vec![owner.name.clone()])),
+            },
+            BaseData::Snapshot | BaseData::Empty => None,
+        };
+        let only_voter = source.log.filter(|_| self.quorum() == 1);
+        only_voter
+            .and_then(|voter| on_release(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY))
+            .or_else(of_database)
+    }
+
     /// A quorum stored each acknowledged write, so one of the logs that were read has it. By
     /// raft's election rule, so does every log that is at least as advanced.
-    fn holds_every_write(&self, log: Log) -> bool {
+    pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self
             .candidates
             .iter()
             .filter(|member| self.may_vote(member));
         let mut logs = voters.filter_map(|member| member.log);
-        self.covers_every_quorum(has_complete_log) && logs.all(|other| other.end <= log.end)
+        self.doubt.is_none()
+            && self.covers_every_quorum(has_complete_log)
+            && logs.all(|other| other.end <= log.end)
     }
 
     /// Whether every possible quorum includes a member that satisfies `is_covered`.
-    fn covers_every_quorum(&self, is_covered: impl Fn(&Candidate) -> bool) -> bool {
+    pub(super) fn covers_every_quorum(&self, is_covered: impl Fn(&Candidate) -> bool) -> bool {
         let others = self.names(|member| self.may_vote(member) && !is_covered(member));
         match self.is_membership_settled {
             true => others.len() < self.quorum(),
@@ -241,171 +214,47 @@ impl Evidence {
     }
 
     /// The members that are known to hold entries which the source lacks.
-    fn ahead_of(&self, source: Source) -> Vec<String> {
+    pub(super) fn ahead_of(&self, source: Source) -> Vec<String> {
         let base = self.base(source);
         let end = source
             .log
             .and_then(|member| self.log(member))
             .map(|log| log.end);
+        let is_different = |member: &Candidate| member.history == Lineage::Different;
+        let is_source_different = match (source.log, source.base) {
+            (Some(member), _) | (None, BaseData::Member(member)) => {
+                is_different(&self.candidates[member])
+            }
+            (None, _) => false,
+        };
         self.names(|member| match end {
+            _ if is_different(member) != is_source_different => member.has_own_writes,
             Some(end) => {
                 // Entries that only a learner has were never acknowledged.
-                let counts = self.may_vote(member) || !self.covers_every_quorum(has_complete_log);
+                let counts = member.role != Role::Learner
+                    || !self.is_membership_settled
+                    || !self.covers_every_quorum(has_complete_log);
                 member
                     .log
                     .is_some_and(|log| (counts && log.end > end) || log.commit > end.index)
+                    || member.last_committed_write > end.index
                     || databases_of(member).any(|database| database.applied_index > end.index)
             }
             None => {
                 member
                     .log
                     .is_some_and(|log| log.end.index > base.applied_index)
+                    || member.last_committed_write > base.applied_index
                     || databases_of(member).any(|database| database.revision > base.revision)
             }
         })
     }
 
-    /// The first reason in the members' files not to recover.
-    pub fn blocker(&self, accepts_data_loss: bool) -> Option<Refusal> {
-        self.different_clusters()
-            .or_else(|| self.intact_majority())
-            .or_else(|| self.unfenced_majority())
-            .or_else(|| self.unfit_source(accepts_data_loss))
-    }
-
-    fn different_clusters(&self) -> Option<Refusal> {
-        let ids: BTreeSet<_> = self
-            .candidates
-            .iter()
-            .filter_map(|m| m.cluster_id)
-            .collect();
-        let groups = ids.iter().map(|id| {
-            let names = self.names(|member| member.cluster_id == Some(*id));
-            format!("{id} ({})", names.join(", "))
-        });
-        let groups: Vec<_> = groups.collect();
-        (groups.len() > 1).then(|| Refusal::new(
-            RefusalId::ClustersDiffer,
-            format!("the members' files belong to different clusters: {}", groups.join(", ")),
-            "decide which cluster has the data that you need. On the other nodes, stop etcd and rename the directory `member` in its data directory",
-        ))
-    }
-
-    fn intact_majority(&self) -> Option<Refusal> {
-        let is_intact = |member: &Candidate| member.role == Role::Voter && member.is_intact;
-        let running = self.names(|m| is_intact(m) && m.presence == Presence::Running);
-        let down = self.names(|m| is_intact(m) && m.presence == Presence::Down);
-        let is_deliberate = self.snapshot.is_some() || self.requested.is_some();
-        let (sentence, remedy) = if running.len() >= self.quorum().max(1) {
-            (
-                format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
-                "check the network and the certificates, both between the members and from this machine".to_owned(),
-            )
-        } else if running.len() + down.len() >= self.quorum().max(1) && !is_deliberate {
-            (
-                "no recovery is needed, because enough members for a quorum have intact data"
-                    .to_owned(),
-                format!(
-                    "start {}. The quorum then returns without losing data. If etcd cannot start from that data, run this command with `--source NAME`",
-                    down.join(", ")
-                ),
-            )
-        } else {
-            return None;
-        };
-        Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
-    }
-
-    fn unfenced_majority(&self) -> Option<Refusal> {
-        let is_loose = |member: &Candidate| member.presence == Presence::Unreachable;
-        let names = self.names(|member| self.may_vote(member) && is_loose(member));
-        // A statement about some of the missing machines is not enough: each one must be named.
-        if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
-            return None;
-        }
-        let flags = names
-            .iter()
-            .map(|name| format!("--destroyed {}", base::shell::quote(name)));
-        Some(Refusal::new(
-            RefusalId::OldMajorityMayLive,
-            format!(
-                "the old cluster could still be running, or come back, on {} that cannot be reached: {}",
-                counted(names.len() as u64, "member"),
-                names.join(", ")
-            ),
-            format!(
-                "make the nodes reachable with `--ssh` or `--docker-host`. Only if they will never start with their old data again, add `{}`",
-                flags.collect::<Vec<_>>().join(" ")
-            ),
-        ))
-    }
-
-    fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
-        let Some(source) = self.source() else {
-            let name = self.requested.map(|member| &self.candidates[member].name);
-            let (sentence, remedy) = match name {
-                Some(name) if self.snapshot.is_some() => (
-                    format!("the log of {name} does not continue the snapshot"),
-                    "omit `--source` to restore the snapshot alone",
-                ),
-                Some(name) => (
-                    format!("{name} has neither a sound database nor a log that can be replayed"),
-                    "omit `--source` to use the most advanced member",
-                ),
-                None => (
-                    "no member has a sound database or a log that can be replayed".to_owned(),
-                    "restore a backup with `--snapshot FILE`. If a member is still running, do not stop it before you have taken a snapshot of it. `kubectl etcd-health db DIRECTORY` shows what a damaged database still contains",
-                ),
-            };
-            return Some(Refusal::new(RefusalId::NoSource, sentence, remedy));
-        };
-        if self.databases_disagree && self.requested.is_none() && self.snapshot.is_none() {
-            return Some(Refusal::new(
-                RefusalId::NoSource,
-                "a CORRUPT alarm shows that the databases differ, but not which one is wrong",
-                "compare them with `kubectl etcd-health db DIRECTORY`, then choose one with `--source NAME`",
-            ));
-        }
-        let ahead = self.ahead_of(source);
-        if ahead.is_empty() || accepts_data_loss {
-            return None;
-        }
-        let unforced = Self {
-            snapshot: None,
-            requested: None,
-            ..self.clone()
-        };
-        let continuing = (0..self.candidates.len()).find(|member| {
-            self.replay_of(*member)
-                .is_some_and(|other| self.ahead_of(other).is_empty())
-        });
-        let keep = if unforced
-            .source()
-            .is_some_and(|best| unforced.ahead_of(best).is_empty())
-        {
-            "to keep it, omit `--source` and `--snapshot`".to_owned()
-        } else if let Some(member) = continuing {
-            let name = base::shell::quote(&self.candidates[member].name);
-            format!("to replay it on top of the snapshot, add `--source {name}`")
-        } else {
-            "if that member still responds, take a snapshot of it and use `--snapshot FILE`"
-                .to_owned()
-        };
-        Some(Refusal::new(
-            RefusalId::NewerDataExists,
-            format!(
-                "there is newer data than the source contains on {}",
-                ahead.join(", ")
-            ),
-            format!("{keep}. To recover without the newer data, add `--accept-data-loss`"),
-        ))
-    }
-
-    fn may_vote(&self, member: &Candidate) -> bool {
+    pub(super) fn may_vote(&self, member: &Candidate) -> bool {
         member.role == Role::Voter || !self.is_membership_settled
     }
 
-    fn quorum(&self) -> usize {
+    pub(super) fn quorum(&self) -> usize {
         quorum_size(self.names(|member| member.role == Role::Voter).len())
     }
 
@@ -413,7 +262,7 @@ impl Evidence {
         self.candidates[member].log
     }
 
-    fn names(&self, is_wanted: impl Fn(&Candidate) -> bool) -> Vec<String> {
+    pub(super) fn names(&self, is_wanted: impl Fn(&Candidate) -> bool) -> Vec<String> {
         let wanted = self.candidates.iter().filter(|member| is_wanted(member));
         wanted.map(|member| member.name.clone()).collect()
     }

@@ -2,13 +2,23 @@
 
 //! The decisions behind `recover`: which data to restore, what that may lose, and when to refuse.
 
+mod assess;
+mod blockers;
 mod candidate;
 mod decision;
+mod lineage;
+mod loss;
+mod membership;
+#[cfg(test)]
+mod simulation;
+mod survey;
 #[cfg(test)]
 mod tests;
 
-pub use candidate::{Candidate, Database, Log, LogPosition, Presence, Role};
-pub use decision::{BaseData, Evidence, Loss, Source, Uncertainty};
+pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Role};
+pub use decision::{BaseData, Evidence, Source};
+pub use loss::{Loss, Uncertainty};
+pub use survey::{DatabaseFacts, Ending, LogFacts, MemberFacts, Survey};
 
 use crate::commands::Commands;
 use crate::model::{Observation, ProcessObservation};

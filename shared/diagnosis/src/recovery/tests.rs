@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::*;
-use crate::model::{ClusterId, RefusalId};
+use crate::model::{ClusterId, RefusalId, Version};
 
 fn database(applied_index: u64) -> Database {
     Database {
@@ -24,6 +24,10 @@ fn member(term: u64, index: u64, applied: Option<u64>) -> Candidate {
         }),
         database: applied.map(database),
         is_intact: applied.is_some(),
+        has_sound_files: applied.is_some(),
+        is_database_verified: true,
+        history: Lineage::Same,
+        version: Some(Version::new(3, 5, 30)),
         ..Candidate::default()
     }
 }

@@ -37,6 +37,8 @@ pub(crate) struct Chain {
     pub(crate) faults: Vec<FileFault>,
     /// Jumps in the entries, with file and offset.
     gaps: Vec<(u64, u64, String, u64)>,
+    /// The last segment, if it has grown to the size at which etcd starts the next one.
+    full_last_segment: Option<String>,
     /// Set when the chain cannot be followed any further.
     pub(crate) is_broken: bool,
 }
@@ -117,6 +119,10 @@ impl Chain {
 
     /// Judges what only the end of the log can tell.
     pub(crate) fn finish(&mut self) {
+        if let Some(name) = self.full_last_segment.take() {
+            self.faults
+                .push(FileFault::new(FileFaultKind::LastSegmentFull).of(&name));
+        }
         let newest = self
             .snapshots
             .iter()
@@ -253,6 +259,9 @@ impl Chain {
                 .of(name)
                 .at(offset);
             self.faults.push(fault);
+        }
+        if is_last && offset >= SEGMENT_BYTES {
+            self.full_last_segment = Some(name.to_owned());
         }
         let behind = bytes.saturating_sub(offset).min(BEHIND_BYTES);
         let has_bytes = window

@@ -73,7 +73,7 @@ pub struct SegmentReport {
 }
 
 /// An entry of the raft log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EntryPosition {
     /// Its index.
     pub index: u64,

@@ -66,6 +66,12 @@ pub trait MemberManager {
     /// Starts it, with the restart behaviour that was saved.
     async fn start(&self, saved: &Saved) -> Result<(), NodeError>;
 
+    /// Takes back what `write_start` did under this stamp, while the member is stopped. A service
+    /// needs nothing, because stopping it removes the new settings.
+    async fn undo_start(&self, _: &Saved, _stamp: &str) -> Result<(), NodeError> {
+        Ok(())
+    }
+
     /// Puts everything back as it was saved: definition, restart behaviour, running or not.
     async fn restore(&self, saved: &Saved) -> Result<(), NodeError>;
 

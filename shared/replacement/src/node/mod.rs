@@ -20,7 +20,7 @@ mod words;
 pub use crate::last_words::fatal_words;
 pub use crate::node_view::{RunRecord, Saved};
 pub use data::Places;
-pub use data::names::{LOCK_FILE, RECORD_FILE};
+pub use data::names::{LOCK_FILE, RECORD_FILE, RECOVERY_DIRECTORY};
 pub use error::NodeError;
 pub use kind::{NodeKind, Opening};
 pub use kinds::{KINDS, Opened, open};

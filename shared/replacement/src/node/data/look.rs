@@ -146,7 +146,9 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
                     .map(|p| p.trim_end_matches('/'));
                 if stat.path.starts_with(&format!("{member}/")) {
                     seen.view.disk_bytes += stat.disk_bytes;
-                } else if names::is_aside(&stat.path, &member) {
+                } else if names::is_aside(&stat.path, &member)
+                    || names::is_aside(&stat.path, &places.beside(names::RECOVERY_DIRECTORY))
+                {
                     seen.view.set_aside.push(stat.path.clone());
                 }
                 if let Some((folder, base)) = places

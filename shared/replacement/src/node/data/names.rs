@@ -10,6 +10,10 @@ pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 /// File name of the run record beside the data.
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 
+/// The directory beside the data in which a recovery works. It is named like data that was set
+/// aside, so that `cleanup` finds it if the recovery's journal is lost.
+pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
+
 /// The name under which `path` is set aside.
 pub fn aside(path: &str, stamp: &str) -> String {
     format!("{}.before-{stamp}", path.trim_end_matches('/'))

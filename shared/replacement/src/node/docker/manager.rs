@@ -240,6 +240,10 @@ impl MemberManager for DockerNode {
         Ok(self.engine.start_container(id).await?)
     }
 
+    async fn undo_start(&self, saved: &Saved, stamp: &str) -> Result<(), NodeError> {
+        self.undo_definition(saved, stamp).await
+    }
+
     async fn restore(&self, saved: &Saved) -> Result<(), NodeError> {
         let found = self.containers().await?;
         self.let_go(&found).await?;

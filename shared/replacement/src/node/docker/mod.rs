@@ -12,6 +12,7 @@ mod names;
 mod node;
 mod script;
 mod settings_file;
+mod undo_start;
 mod view;
 
 pub use kind::Docker;

@@ -212,6 +212,25 @@ impl MemberManager for StaticPodNode {
             .await
     }
 
+    async fn undo_start(&self, _: &Saved, stamp: &str) -> Result<(), NodeError> {
+        self.forget();
+        let (manifests, old) = (self.manifests().await?, names::kept(stamp));
+        self.forget();
+        if !manifests.kept.contains(&old) {
+            return Ok(());
+        }
+        // The new manifest is in one of these places, depending on how far the start came.
+        let new = [
+            manifests.stopped.map(|_| names::stopped()),
+            manifests.staged.map(|_| names::staged()),
+        ];
+        if let Some(new) = new.into_iter().flatten().next() {
+            let now = containers::docker::recreate::stamp(jiff::Timestamp::now());
+            self.done(&["rename", &new, &names::kept(&now)]).await?;
+        }
+        self.done(&["rename", &old, &names::stopped()]).await
+    }
+
     async fn restore(&self, saved: &Saved) -> Result<(), NodeError> {
         self.runner.end_holder().await?;
         self.forget();

@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The reasons in the members' files not to recover.
+
+use std::collections::BTreeSet;
+
+use base::human::counted;
+
+use super::candidate::{Candidate, Lineage, Presence, Role};
+use super::decision::Evidence;
+use crate::model::{Refusal, RefusalId};
+
+impl Evidence {
+    /// The first reason in the members' files not to recover.
+    pub fn blocker(&self, accepts_data_loss: bool) -> Option<Refusal> {
+        self.different_clusters()
+            .or_else(|| self.different_histories())
+            .or_else(|| self.intact_majority())
+            .or_else(|| self.unfenced_majority())
+            .or_else(|| self.unfit_source(accepts_data_loss))
+    }
+
+    fn different_clusters(&self) -> Option<Refusal> {
+        let ids: BTreeSet<_> = self
+            .candidates
+            .iter()
+            .filter_map(|m| m.cluster_id)
+            .collect();
+        let groups = ids.iter().map(|id| {
+            let names = self.names(|member| member.cluster_id == Some(*id));
+            format!("{id} ({})", names.join(", "))
+        });
+        let groups: Vec<_> = groups.collect();
+        (groups.len() > 1).then(|| Refusal::new(
+            RefusalId::ClustersDiffer,
+            format!("the members' files belong to different clusters: {}", groups.join(", ")),
+            "decide which cluster has the data that you need. On the other nodes, stop etcd and rename the directory `member` in its data directory",
+        ))
+    }
+
+    fn is_divided(&self) -> bool {
+        let mut members = self.candidates.iter();
+        members.any(|member| member.history == Lineage::Different)
+    }
+
+    /// Only the user can know which history to keep.
+    fn different_histories(&self) -> Option<Refusal> {
+        let group = |lineage| {
+            let members = self.candidates.iter().filter(|m| m.history == lineage);
+            let labels = members.map(|member| match member.database.or(member.live) {
+                Some(database) => format!("{} (revision {})", member.name, database.revision),
+                None => member.name.clone(),
+            });
+            labels.collect::<Vec<_>>().join(", ")
+        };
+        if !self.is_divided() || self.requested.is_some() || self.snapshot.is_some() {
+            return None;
+        }
+        Some(Refusal::new(
+            RefusalId::ClustersDiffer,
+            format!(
+                "the members record different histories: {} against {}. This happens when members are wiped, restored or forced without the others",
+                group(Lineage::Same),
+                group(Lineage::Different)
+            ),
+            "do not start any of them, because one history could overwrite the other. Choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted",
+        ))
+    }
+
+    /// The member to suggest for `--source` when the histories differ: the one with the most data.
+    pub fn suggested_source(&self) -> Option<&Candidate> {
+        if self.different_clusters().is_some() {
+            return None;
+        }
+        self.different_histories()?;
+        let members = self.candidates.iter().enumerate().rev();
+        let usable = members.filter_map(|(position, member)| {
+            let log = member.log.filter(|_| self.replay_of(position).is_some());
+            let is_chosen = self.source().and_then(|source| source.log) == Some(position);
+            (log.is_some() || member.database.is_some()).then_some((member, is_chosen))
+        });
+        let (largest, _) = usable.clone().max_by_key(|(member, _)| member.extent)?;
+        // Within one history, the most advanced log is better than the largest database.
+        let mut chosen = usable.filter(|(_, is_chosen)| *is_chosen);
+        match chosen.next() {
+            Some((member, _)) if largest.history != Lineage::Different => Some(member),
+            _ => Some(largest),
+        }
+    }
+
+    fn intact_majority(&self) -> Option<Refusal> {
+        let voters = self.candidates.iter().filter(|m| m.role == Role::Voter);
+        let intact = voters.filter(|member| member.is_intact);
+        let running = self.names(|member| {
+            member.role == Role::Voter
+                && member.has_sound_files
+                && member.presence == Presence::Running
+        });
+        let is_deliberate = self.snapshot.is_some() || self.requested.is_some();
+        let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_divided() {
+            (
+                format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
+                "check the network and the certificates, both between the members and from this machine".to_owned(),
+            )
+        } else if intact.clone().count() >= self.quorum().max(1) && !is_deliberate {
+            let best = intact
+                .clone()
+                .filter_map(|m| m.log)
+                .max_by_key(|log| log.end);
+            let is_lossless = best.is_some_and(|log| self.holds_every_write(log));
+            let down = intact.filter(|member| member.presence == Presence::Down);
+            let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
+            (
+                "no recovery is needed, because enough members for a quorum have intact data"
+                    .to_owned(),
+                format!(
+                    "start {}. The quorum then returns{}. If etcd cannot start from that data, run this command with `--source NAME`",
+                    down.join(", "),
+                    if is_lossless {
+                        " without losing data"
+                    } else {
+                        ""
+                    }
+                ),
+            )
+        } else {
+            return None;
+        };
+        Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
+    }
+
+    fn unfenced_majority(&self) -> Option<Refusal> {
+        let is_loose = |member: &Candidate| member.presence == Presence::Unreachable;
+        let names = self.names(|member| self.may_vote(member) && is_loose(member));
+        // A statement about some of the missing machines is not enough: each one must be named.
+        if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
+            return None;
+        }
+        let flags = names
+            .iter()
+            .map(|name| format!("--destroyed {}", base::shell::quote(name)));
+        Some(Refusal::new(
+            RefusalId::OldMajorityMayLive,
+            format!(
+                "the old cluster could still be running, or come back, on {} that cannot be reached: {}",
+                counted(names.len() as u64, "member"),
+                names.join(", ")
+            ),
+            format!(
+                "make the nodes reachable with `--ssh` or `--docker-host`. Only if they will never start with their old data again, add `{}`",
+                flags.collect::<Vec<_>>().join(" ")
+            ),
+        ))
+    }
+
+    fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
+        let Some(source) = self.source() else {
+            let name = self.requested.map(|member| &self.candidates[member].name);
+            let (sentence, remedy) = match name {
+                Some(name) if self.snapshot.is_some() => (
+                    format!("the log of {name} does not continue the snapshot"),
+                    "omit `--source` to restore the snapshot alone",
+                ),
+                Some(name) => (
+                    format!("{name} has neither a sound database nor a log that can be replayed"),
+                    "omit `--source` to use the most advanced member",
+                ),
+                None => (
+                    "no member has a sound database or a log that can be replayed".to_owned(),
+                    "restore a backup with `--snapshot FILE`. If a member is still running, do not stop it before you have taken a snapshot of it. `kubectl etcd-health db DIRECTORY` shows what a damaged database still contains",
+                ),
+            };
+            return Some(Refusal::new(RefusalId::NoSource, sentence, remedy));
+        };
+        if self.databases_disagree && self.requested.is_none() && self.snapshot.is_none() {
+            return Some(Refusal::new(
+                RefusalId::NoSource,
+                "the members' databases differ, and nothing shows which one is wrong",
+                "compare them with `kubectl etcd-health db DIRECTORY`, then choose one with `--source NAME`",
+            ));
+        }
+        let ahead = self.ahead_of(source);
+        if ahead.is_empty() || accepts_data_loss {
+            return None;
+        }
+        let unforced = Self {
+            snapshot: None,
+            requested: None,
+            ..self.clone()
+        };
+        let continuing = (0..self.candidates.len()).find(|member| {
+            self.replay_of(*member)
+                .is_some_and(|other| self.ahead_of(other).is_empty())
+        });
+        let keep = if self.is_divided() {
+            "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
+        } else if unforced
+            .source()
+            .is_some_and(|best| unforced.ahead_of(best).is_empty())
+        {
+            "to keep it, omit `--source` and `--snapshot`".to_owned()
+        } else if let Some(member) = continuing {
+            let name = base::shell::quote(&self.candidates[member].name);
+            format!("to replay it on top of the snapshot, add `--source {name}`")
+        } else {
+            "if that member still responds, take a snapshot of it and use `--snapshot FILE`"
+                .to_owned()
+        };
+        Some(Refusal::new(
+            RefusalId::NewerDataExists,
+            format!(
+                "there is newer data than the source contains on {}",
+                ahead.join(", ")
+            ),
+            format!("{keep}. To recover without the newer data, add `--accept-data-loss`"),
+        ))
+    }
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether the members' files record one history.
+//!
+//! etcd derives its ids from the peer URLs and the cluster token alone. Members that were wiped,
+//! restored or forced therefore keep their ids, but their terms and indexes count other entries.
+
+use etcd_files::{EntryKind, LogEntry, WalHistory};
+
+use super::candidate::{Database, Lineage};
+use super::survey::{MemberFacts, Survey};
+
+/// How each member's files relate to those of the reference member.
+pub(super) struct Lineages {
+    /// The requested member, or else the one that a recovery would follow.
+    pub reference: Option<usize>,
+    pub of: Vec<Lineage>,
+}
+
+impl Survey<'_> {
+    pub(super) fn lineages(&self) -> Lineages {
+        let with_log = (0..self.members.len())
+            .rev()
+            .filter_map(|member| Some((member, self.members[member].history()?)));
+        let requested = with_log
+            .clone()
+            .find(|(member, _)| Some(*member) == self.requested);
+        let newest = with_log.clone().max_by_key(|(_, history)| {
+            let end = history.end();
+            (end.term, end.index)
+        });
+        let lineages = self.relative_to(requested.or(newest).map(|(member, _)| member));
+        if requested.is_some() || !lineages.of.contains(&Lineage::Different) {
+            return lineages;
+        }
+        // Terms of different histories cannot be compared, so the one with the most data is followed.
+        let largest = with_log.max_by_key(|(member, _)| self.members[*member].extent());
+        self.relative_to(largest.map(|(member, _)| member))
+    }
+
+    /// A member shares the history if it has an entry in common with one that does, and
+    /// contradicts none of them.
+    fn relative_to(&self, reference: Option<usize>) -> Lineages {
+        let mut of = vec![Lineage::Unverified; self.members.len()];
+        let mut accepted = Vec::from_iter(reference);
+        for member in &accepted {
+            of[*member] = Lineage::Same;
+        }
+        let mut compared = 0;
+        while let Some(known) = accepted.get(compared).map(|member| &self.members[*member]) {
+            compared += 1;
+            for (member, facts) in self.members.iter().enumerate() {
+                if of[member] != Lineage::Unverified {
+                    continue;
+                }
+                of[member] = facts.compare(known);
+                let mut others = accepted.iter().map(|other| &self.members[*other]);
+                if of[member] != Lineage::Same {
+                    continue;
+                } else if others.any(|other| facts.compare(other) == Lineage::Different) {
+                    of[member] = Lineage::Different;
+                } else {
+                    accepted.push(member);
+                }
+            }
+        }
+        Lineages { reference, of }
+    }
+}
+
+impl MemberFacts<'_> {
+    fn compare(&self, other: &Self) -> Lineage {
+        let by_log = match self.log.zip(other.log) {
+            Some((a, b)) if a.cluster_id != b.cluster_id => Lineage::Different,
+            Some((a, b)) => compare_logs(a.history, b.history),
+            None => Lineage::Unverified,
+        };
+        let databases = self.sound_database().zip(other.sound_database());
+        match by_log {
+            Lineage::Unverified if databases.is_some_and(|(a, b)| differ(a.state, b.state)) => {
+                Lineage::Different
+            }
+            lineage => lineage,
+        }
+    }
+
+    /// An estimate of how much has been written, which also works if the database is damaged.
+    pub(super) fn extent(&self) -> u64 {
+        let revision = self.sound_database().map(|found| found.state.revision);
+        self.committed().max(revision.unwrap_or(0).unsigned_abs())
+    }
+
+    /// Whether it may hold writes that are not part of `history`.
+    pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
+        let pair = self.history().zip(history);
+        if let Some((own, other)) = pair.filter(|(own, other)| share_an_entry(own, other)) {
+            let mut comparable = own.entries().filter(|(index, _)| *index > other.offset());
+            return comparable.any(|(index, entry)| {
+                entry.kind == EntryKind::Write && other.entry(index) != Some(entry)
+            });
+        }
+        // An empty database is at revision 1.
+        let has_keys = |database: &Database| database.revision > 1;
+        self.history().is_some_and(WalHistory::has_writes)
+            || self.live.as_ref().is_some_and(has_keys)
+            || self.sound_database().is_some_and(|db| has_keys(&db.state))
+    }
+}
+
+/// In one history, the same entries lead to the same revision, and later entries never lower it.
+pub(super) fn differ(a: Database, b: Database) -> bool {
+    let by_revision = a.revision.cmp(&b.revision);
+    by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)
+}
+
+fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
+    if contradicts(a, b) || contradicts(b, a) {
+        Lineage::Different
+    } else if share_an_entry(a, b) {
+        Lineage::Same
+    } else {
+        Lineage::Unverified
+    }
+}
+
+/// Whether raft cannot have written `log` in the history in which `other` was committed.
+fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
+    let (end, commit) = (log.end(), other.commit());
+    // A leader has every entry that was committed up to its term, and passes them on before its own.
+    let fixed = match end.term >= commit.term {
+        true => commit.index,
+        false => commit.index.min(log.commit().index),
+    };
+    // It also writes only one entry for each index.
+    let is_replaced = |(index, own): (u64, LogEntry)| {
+        let theirs = other.entry(index).filter(|theirs| *theirs != own);
+        theirs.is_some_and(|theirs| theirs.term == own.term || index <= fixed)
+    };
+    (end.term > commit.term && end.index <= commit.index) || log.entries().any(is_replaced)
+}
+
+fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
+    a.entries()
+        .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
+}

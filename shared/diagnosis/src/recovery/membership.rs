@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Who the members are, and which other machines may still run the cluster.
+
+use etcd_files::{BOOTSTRAP_TERM, ChangeKind, MemberChange, WalHistory};
+
+use super::REVISION_BUMP;
+use super::candidate::Lineage;
+use super::lineage::Lineages;
+use super::survey::{DatabaseFacts, MemberFacts, Survey};
+use crate::model::{ListedMember, MemberId};
+
+/// The member list of the reference history.
+pub(super) struct Membership<'s> {
+    survey: &'s Survey<'s>,
+    /// The newest sound database of that history.
+    pub database: Option<&'s DatabaseFacts>,
+    /// Everyone who may be a member, oldest first. An entry too many only makes the decisions more
+    /// cautious.
+    entries: Vec<ListedMember>,
+    /// The members that a quorum removed.
+    removed: Vec<MemberId>,
+    /// Whether a log ties the list to the history, and no log changes it afterwards.
+    pub is_settled: bool,
+    /// The logs of that history.
+    logs: Vec<&'s WalHistory>,
+    /// The entries of the snapshot and of other histories of this cluster.
+    other_entries: Vec<&'s ListedMember>,
+}
+
+impl Survey<'_> {
+    /// The members that the files name, but whose nodes have not been looked for yet.
+    pub fn unknown_members(&self) -> Vec<ListedMember> {
+        let membership = Membership::of(self, &self.lineages());
+        let others = membership.other_entries.iter().copied();
+        let mut unknown: Vec<ListedMember> = Vec::new();
+        for entry in membership.entries.iter().chain(others) {
+            let is_known = self.members.iter().any(|member| {
+                member.owner() == Some(entry.id)
+                    || member.is_at(&entry.peer_urls)
+                    || entry.peer_urls.is_empty() && member.name == entry.name
+            });
+            let mut earlier = unknown.iter().flat_map(|other| &other.peer_urls);
+            if !is_known && !earlier.any(|url| entry.peer_urls.contains(url)) {
+                unknown.push(entry.clone());
+            }
+        }
+        unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
+        unknown
+    }
+}
+
+impl<'s> Membership<'s> {
+    pub(super) fn of(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
+        let members = survey.members.iter().zip(lineages.of.iter().copied());
+        let related = members
+            .clone()
+            .filter(|(_, lineage)| *lineage != Lineage::Different);
+        let newest = related
+            .clone()
+            .filter_map(|(member, lineage)| {
+                let is_verified = lineage == Lineage::Same && member.has_log_of_database();
+                Some((is_verified, member.database.as_ref()?))
+            })
+            .filter(|(_, database)| !database.members.is_empty())
+            .max_by_key(|(is_verified, db)| (db.is_sound, *is_verified, db.state.applied_index));
+        let database = newest.map(|(_, db)| db).filter(|db| db.is_sound);
+        let logs: Vec<_> = related
+            .filter(|(_, lineage)| *lineage == Lineage::Same)
+            .filter_map(|(member, _)| member.history())
+            .collect();
+        let mut membership = Self {
+            survey,
+            database,
+            entries: newest
+                .map_or(&survey.live_list, |(_, db)| &db.members)
+                .clone(),
+            removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
+            is_settled: newest.is_some_and(|(is_verified, _)| is_verified),
+            logs,
+            other_entries: Vec::new(),
+        };
+        membership.apply_changes();
+
+        let cluster_of = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
+        let cluster = lineages
+            .reference
+            .and_then(|member| cluster_of(&survey.members[member]));
+        // The members of a cluster with another id are none of this recovery's business.
+        let others = members
+            .filter(|(member, lineage)| {
+                *lineage == Lineage::Different
+                    && cluster_of(member).is_none_or(|id| Some(id) == cluster)
+            })
+            .filter_map(|(member, _)| member.sound_database());
+        membership.other_entries = others
+            .chain(&survey.snapshot)
+            .flat_map(|database| &database.members)
+            .filter(|entry| !membership.removed.contains(&entry.id))
+            .collect();
+        membership
+    }
+
+    fn changes(&self) -> Vec<&'s MemberChange> {
+        let logs = self.logs.iter().copied();
+        let mut changes: Vec<_> = logs.flat_map(WalHistory::member_changes).collect();
+        changes.sort_by_key(|change| (change.position.index, change.position.term));
+        changes
+    }
+
+    fn apply_changes(&mut self) {
+        let applied = self.database.map(|database| database.state.applied_index);
+        let changes = self.changes();
+        let commit = self.logs.iter().map(|log| log.commit().index).max();
+        for change in &changes {
+            let id = MemberId(change.member_id);
+            let is_pending = Some(change.position.index) > applied;
+            let entry = self.entries.iter_mut().find(|entry| entry.id == id);
+            match (change.kind, entry) {
+                // etcd 3.5.1 to 3.5.19 never store an update in the database.
+                (ChangeKind::Update, Some(entry)) if Some(change.position.index) <= commit => {
+                    entry.peer_urls.clone_from(&change.peer_urls);
+                }
+                (ChangeKind::ForcedRemove, _) => self.removed.retain(|removed| *removed != id),
+                (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
+                    if is_pending && !self.removed.contains(&id) =>
+                {
+                    let mut removals = changes.iter().filter(|c| c.kind == ChangeKind::Remove);
+                    let is_removed = removals.any(|removal| {
+                        removal.member_id == id.0 && Some(removal.position.index) <= commit
+                    });
+                    if is_removed {
+                        self.removed.push(id);
+                    } else {
+                        self.entries.push(ListedMember {
+                            id,
+                            name: id.to_string(),
+                            peer_urls: change.peer_urls.clone(),
+                            is_learner: change.kind == ChangeKind::AddLearner,
+                            ..ListedMember::default()
+                        });
+                    }
+                }
+                (ChangeKind::AddVoter, Some(entry)) if is_pending => entry.is_learner = false,
+                _ => {}
+            }
+            // Until a later entry is committed, a quorum of the previous voters can still elect a leader.
+            let is_last = Some(change.position.index) >= commit;
+            self.is_settled &= match change.kind {
+                ChangeKind::Update => true,
+                ChangeKind::AddLearner => !is_pending,
+                ChangeKind::AddVoter if self.entries.len() <= 2 => !is_pending,
+                _ => !is_pending && !is_last,
+            };
+        }
+    }
+
+    /// The id in a member's log identifies it even if it has moved. Without one, the address does.
+    pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
+        let mut entries = self.entries.iter().rev();
+        entries.find(|entry| match self.holder_of(entry) {
+            Some(_) => member.owner() == Some(entry.id),
+            None if entry.peer_urls.is_empty() => member.name == entry.name,
+            None => member.is_at(&entry.peer_urls),
+        })
+    }
+
+    fn holder_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
+        let mut members = self.survey.members.iter();
+        members.find(|member| member.owner() == Some(entry.id))
+    }
+
+    /// The members without which the reference history may have been started or continued. They
+    /// may hold the cluster's real data, and may have a quorum of their own.
+    pub(super) fn left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {
+        let changes = self.changes();
+        let never_started = changes.iter().filter(|change| {
+            let mut logs = self.logs.iter();
+            change.position.term == BOOTSTRAP_TERM
+                && logs.all(|log| log.first_start(change.member_id).is_none())
+        });
+        let (mut absent, mut unexplained) = (Vec::new(), Vec::new());
+        for (position, member) in self.survey.members.iter().enumerate() {
+            if lineages[position] == Lineage::Same {
+                continue;
+            }
+            if never_started.clone().any(|c| member.is_at(&c.peer_urls)) {
+                absent.push(position);
+                continue;
+            } else if self.entry_of(member).is_some() {
+                continue;
+            }
+            // The address from which a member has moved is explained by that member.
+            let is_at = |entry: &ListedMember| member.is_at(&entry.peer_urls);
+            let has_moved = !member.has_files && self.entries.iter().any(is_at);
+            match member.owner() {
+                _ if has_moved || self.database.is_none() => {}
+                Some(id) if self.removed.contains(&id) => {}
+                Some(_) => absent.push(position),
+                None if self.other_entries.iter().copied().any(is_at) => absent.push(position),
+                None if changes.iter().any(|c| member.is_at(&c.peer_urls)) => {}
+                None => unexplained.push(position),
+            }
+        }
+        // A configuration often still names a machine that was removed, or that a recovery left out.
+        let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
+        let unplaced = self.removed.iter().filter(|id| {
+            let mut members = self.survey.members.iter();
+            let mut with_address = changes.iter().filter(|c| !c.peer_urls.is_empty());
+            !members.any(|member| member.owner() == Some(**id))
+                && !with_address.any(|change| change.member_id == id.0)
+        });
+        if !is_recovered && unexplained.len() > unplaced.count() {
+            absent.extend(unexplained);
+        }
+        absent.sort_unstable();
+        absent
+    }
+}

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What must hold for every simulated incident. `RECOVERY_SEEDS` sets their number.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::disk::{Disk, Entry, Write};
+use super::raft::World;
+use super::reading::{Reading, survey};
+use crate::recovery::{BaseData, Evidence, Lineage, Loss, Source};
+
+struct Incident {
+    seed: u64,
+    world: World,
+    readings: Vec<Reading>,
+}
+
+fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
+    let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
+    (0..seeds).map(move |seed| {
+        let mut world = World::new(seed);
+        let steps = world.rng.usize(20..150);
+        world.run(steps);
+        for _ in 0..world.rng.u8(mistakes.clone()) {
+            world.make_mistake();
+            let steps = world.rng.usize(..60);
+            world.run(steps);
+        }
+        let readings = world.fail();
+        Incident {
+            seed,
+            world,
+            readings,
+        }
+    })
+}
+
+impl Incident {
+    /// The evidence without `--source`, and with each member as the source.
+    fn choices(&self) -> impl Iterator<Item = Evidence> {
+        let members = (0..self.readings.len()).map(Some);
+        std::iter::once(None).chain(members).map(|requested| {
+            let mut survey = survey(&self.readings);
+            survey.requested = requested;
+            survey.evidence()
+        })
+    }
+
+    fn disk(&self, member: usize) -> &Disk {
+        self.readings[member].disk.as_ref().unwrap()
+    }
+
+    fn restored(&self, source: Source) -> BTreeSet<Write> {
+        let (mut writes, applied) = match source.base {
+            BaseData::Member(member) => (self.disk(member).keys(), self.disk(member).applied),
+            BaseData::Snapshot | BaseData::Empty => (Vec::new(), 0),
+        };
+        if let Some(member) = source.log {
+            let (history, _) = self.readings[member].log.as_ref().unwrap();
+            writes.extend(self.disk(member).writes(applied, history.end().index));
+        }
+        writes.into_iter().collect()
+    }
+
+    /// etcd can continue the original log on top of another history's snapshot. Only the contents
+    /// of the databases would show that, so such a member is left out.
+    fn is_of_another_history(&self, reading: &Reading, original: &[Entry]) -> bool {
+        let Some((disk, (history, _))) = reading.disk.as_ref().zip(reading.log.as_ref()) else {
+            return false;
+        };
+        let pairs = (1..).zip(disk.log.iter().zip(original));
+        let mut differences = pairs.filter(|(_, (own, other))| own != other);
+        let mut others = self.world.disks.iter().flatten();
+        let continues_original = differences.all(|(index, _)| index <= history.offset())
+            && others.any(|other| {
+                !contradicts(other, original)
+                    && disk
+                        .log
+                        .iter()
+                        .skip(history.offset() as usize)
+                        .any(|entry| entry.id != 0 && other.log.contains(entry))
+            });
+        contradicts(disk, original) && !continues_original
+    }
+
+    /// Whether the only log that shows a mistake cannot be read. The manual states that the proof
+    /// assumes otherwise.
+    fn has_hidden_mistake(&self) -> bool {
+        let mut unread = self.readings.iter().filter(|reading| {
+            let is_empty = reading.presence.is_reached() && reading.disk.is_none();
+            !is_empty && !reading.log.iter().any(|log| log.1.is_whole())
+        });
+        self.world.is_witness_erased
+            || unread.any(|reading| self.world.witnesses.contains(&reading.node))
+    }
+
+    /// The acknowledged writes that `kept` lacks, apart from two kinds that no recovery can know
+    /// of: those that a mistake erased from every disk, and those of a separate cluster that
+    /// consists only of members whose logs cannot be read.
+    fn lost(&self, kept: &BTreeSet<Write>) -> Vec<Write> {
+        let writes = |disk: &Disk| disk.writes(0, disk.end()).collect::<Vec<_>>();
+        let stored: BTreeSet<_> = self.world.disks.iter().flatten().flat_map(writes).collect();
+        let readable = self
+            .readings
+            .iter()
+            .filter(|reading| reading.log.iter().any(|log| log.1.is_whole()));
+        let readable = readable.filter_map(|reading| reading.disk.as_ref());
+        let read: BTreeSet<_> = readable.flat_map(writes).collect();
+        let known = self
+            .world
+            .acknowledged
+            .iter()
+            .filter(|(write, is_separate)| {
+                read.contains(write) || stored.contains(write) && !**is_separate
+            });
+        let known = known.map(|(write, _)| *write);
+        known.filter(|write| !kept.contains(write)).collect()
+    }
+}
+
+impl fmt::Display for Incident {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "seed {}", self.seed)?;
+        let evidence = survey(&self.readings).evidence();
+        for (reading, member) in self.readings.iter().zip(&evidence.candidates) {
+            let (name, ending) = (&member.name, reading.log.as_ref().map(|log| log.1));
+            let state = (member.presence, member.role, member.history, ending);
+            writeln!(f, "{name}: {state:?} {:?}", member.database)?;
+            if let Some(disk) = &self.world.disks[reading.node] {
+                writeln!(f, "  {disk}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[track_caller]
+fn assert_none(failures: &[String], cases: usize) {
+    let first = failures.first().map_or("", String::as_str);
+    let count = failures.len();
+    assert!(count == 0, "{count} of {cases} cases failed:\n{first}");
+}
+
+fn contradicts(disk: &Disk, original: &[Entry]) -> bool {
+    let committed = disk.log.iter().take(disk.commit as usize);
+    committed.zip(original).any(|(own, other)| own != other)
+}
+
+#[test]
+fn nothing_is_called_complete_that_lacks_an_acknowledged_write() {
+    let (mut claims, mut failures) = (0, Vec::new());
+    for incident in incidents(0..=2).filter(|incident| !incident.has_hidden_mistake()) {
+        for evidence in incident.choices() {
+            let source = evidence.source();
+            if let Some(source) = source.filter(|source| evidence.loss(*source, None) == Loss::None)
+            {
+                claims += 1;
+                if !incident.lost(&incident.restored(source)).is_empty() {
+                    failures.push(format!("{source:?} with {incident}"));
+                }
+            }
+        }
+    }
+    assert!(claims > 1000, "only {claims} claims were made");
+    assert_none(&failures, claims);
+}
+
+#[test]
+fn members_are_started_without_loss_only_if_one_has_every_write() {
+    let (mut claims, mut failures) = (0, Vec::new());
+    for incident in incidents(0..=2).filter(|incident| !incident.has_hidden_mistake()) {
+        let evidence = survey(&incident.readings).evidence();
+        let refusal = evidence.blocker(false);
+        if !refusal.is_some_and(|refusal| refusal.remedy.contains("without losing data")) {
+            continue;
+        }
+        claims += 1;
+        let members = evidence.candidates.iter().enumerate();
+        let intact = members.filter(|(_, member)| member.is_intact);
+        let (best, _) = intact.max_by_key(|(_, m)| m.log.unwrap().end).unwrap();
+        let disk = incident.disk(best);
+        let kept = disk.keys().into_iter().chain(disk.writes(0, disk.end()));
+        if !incident.lost(&kept.collect()).is_empty() {
+            failures.push(incident.to_string());
+        }
+    }
+    assert!(claims > 100, "only {claims} claims were made");
+    assert_none(&failures, claims);
+}
+
+#[test]
+fn a_member_of_another_history_is_never_intact() {
+    let (mut cases, mut failures) = (0, Vec::new());
+    for incident in incidents(1..=2) {
+        let original = incident.world.original.as_deref().unwrap();
+        // The original history must still be there to be compared with.
+        let is_read = incident.readings.iter().any(|reading| {
+            let pair = reading.disk.as_ref().zip(reading.log.as_ref());
+            pair.is_some_and(|(disk, (history, _))| {
+                !contradicts(disk, original) && history.commit().index >= original.len() as u64
+            })
+        });
+        for evidence in incident.choices().filter(|_| is_read) {
+            for (reading, member) in incident.readings.iter().zip(&evidence.candidates) {
+                if incident.is_of_another_history(reading, original) {
+                    cases += 1;
+                    failures.extend(member.is_intact.then(|| incident.to_string()));
+                }
+            }
+        }
+    }
+    assert!(cases > 1000, "only {cases} members had another history");
+    assert_none(&failures, cases);
+}
+
+#[test]
+fn elections_lag_and_membership_changes_are_not_taken_for_another_history() {
+    for incident in incidents(0..=0) {
+        let evidence = survey(&incident.readings).evidence();
+        assert!(!evidence.databases_disagree, "{incident}");
+        // A member without a usable log, or one that voted before it had received anything, may
+        // have been wiped. The entries that a later leader discarded are then in doubt.
+        let members = evidence.candidates.iter().zip(&incident.readings);
+        let may_be_wiped = members.clone().any(|(member, reading)| {
+            member.presence.is_reached() && member.history == Lineage::Unverified
+                || reading.log.iter().any(|log| log.0.blank_vote().is_some())
+        });
+        let term = |reading: &Reading| reading.log.as_ref().map(|log| log.0.end().term);
+        let latest = incident.readings.iter().filter_map(term).max();
+        for (member, reading) in members {
+            let is_in_doubt = may_be_wiped && term(reading) < latest;
+            assert!(
+                member.history != Lineage::Different || is_in_doubt,
+                "{incident}"
+            );
+        }
+    }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What was read from the members' files, before any conclusion is drawn from it.
+
+use etcd_files::WalHistory;
+
+use super::candidate::{Database, Presence};
+use crate::model::{ClusterId, ListedMember, MemberId, Version};
+
+/// The input of every decision about a recovery.
+#[derive(Debug, Default)]
+pub struct Survey<'a> {
+    pub members: Vec<MemberFacts<'a>>,
+    /// The file given with `--snapshot`.
+    pub snapshot: Option<DatabaseFacts>,
+    /// The member list of a running member.
+    pub live_list: Vec<ListedMember>,
+    /// The position in `members` of the member given with `--source`.
+    pub requested: Option<usize>,
+    /// The highest revision that a member reported before it was stopped.
+    pub earlier_revision: i64,
+}
+
+/// A node that may hold a member.
+#[derive(Debug, Default)]
+pub struct MemberFacts<'a> {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    pub presence: Presence,
+    pub version: Option<Version>,
+    /// Whether it runs with `--unsafe-no-fsync`.
+    pub skips_fsync: bool,
+    /// What the running process reports. It can be ahead of the files.
+    pub live: Option<Database>,
+    /// Whether its data directory was read and is not empty.
+    pub has_files: bool,
+    pub log: Option<LogFacts<'a>>,
+    pub database: Option<DatabaseFacts>,
+    /// Whether the check of its files found nothing that keeps etcd from starting.
+    pub can_start: bool,
+    pub problems: Vec<String>,
+}
+
+/// A write-ahead log, up to its first damage.
+#[derive(Clone, Copy, Debug)]
+pub struct LogFacts<'a> {
+    pub owner: MemberId,
+    pub cluster_id: ClusterId,
+    pub history: &'a WalHistory,
+    pub ending: Ending,
+    /// See [`Log::replayable_from`](super::Log::replayable_from).
+    pub replayable_from: Option<u64>,
+    pub has_full_history: bool,
+}
+
+/// How a log ends, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ending {
+    Clean,
+    /// With an incomplete write, which is normal after a crash.
+    Torn,
+    /// Earlier than it once did.
+    Cut,
+    /// At a damaged record, so that etcd cannot read it.
+    Damaged,
+}
+
+impl Ending {
+    /// Whether the log has every entry that etcd finished writing.
+    pub fn is_whole(self) -> bool {
+        matches!(self, Self::Clean | Self::Torn)
+    }
+}
+
+/// A member's database or a snapshot.
+#[derive(Clone, Debug, Default)]
+pub struct DatabaseFacts {
+    pub state: Database,
+    pub is_sound: bool,
+    pub members: Vec<ListedMember>,
+    pub removed: Vec<MemberId>,
+    /// The members that a CORRUPT alarm names. etcd names 0 if it cannot tell which one is wrong.
+    pub corrupt: Vec<MemberId>,
+}
+
+impl MemberFacts<'_> {
+    pub(super) fn is_at(&self, peer_urls: &[String]) -> bool {
+        self.peer_urls.iter().any(|url| peer_urls.contains(url))
+    }
+
+    pub(super) fn owner(&self) -> Option<MemberId> {
+        self.log.map(|log| log.owner)
+    }
+
+    pub(super) fn history(&self) -> Option<&WalHistory> {
+        self.log.map(|log| log.history)
+    }
+
+    pub(super) fn sound_database(&self) -> Option<&DatabaseFacts> {
+        self.database.as_ref().filter(|database| database.is_sound)
+    }
+
+    /// The last entry that its log or its database shows to be committed.
+    pub(super) fn committed(&self) -> u64 {
+        let databases = self.sound_database().map(|database| database.state);
+        let applied = databases.iter().chain(&self.live);
+        let commit = self.history().map_or(0, |history| history.commit().index);
+        applied
+            .map(|database| database.applied_index)
+            .fold(commit, u64::max)
+    }
+
+    /// Whether its own log reaches the state of its database. Only that ties a database to a history.
+    pub(super) fn has_log_of_database(&self) -> bool {
+        let pair = self.log.zip(self.sound_database());
+        pair.is_some_and(|(log, database)| {
+            !log.ending.is_whole() || database.state.applied_index <= log.history.end().index
+        })
+    }
+}

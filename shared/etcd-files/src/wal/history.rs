@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a log records about its cluster's past, in a form that can be compared with other logs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::report::EntryPosition;
+
+/// The term of the entries that a member writes by itself when it creates a cluster. The first
+/// election starts term 2.
+pub const BOOTSTRAP_TERM: u64 = 1;
+
+/// The entries of a log that raft would load, without their contents.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WalHistory {
+    /// The index before the first of `entries`.
+    offset: u64,
+    entries: Vec<LogEntry>,
+    /// The latest snapshot that a leader sent in place of entries.
+    received: Option<EntryPosition>,
+    commit: EntryPosition,
+    term: u64,
+    member_changes: Vec<MemberChange>,
+    /// The term in which each member first announced itself.
+    started: BTreeMap<u64, u64>,
+    arrival: Arrival,
+    blank_votes: BTreeSet<u64>,
+}
+
+/// An entry without its content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogEntry {
+    pub term: u64,
+    /// The CRC-32C of its content.
+    pub checksum: u32,
+    pub kind: EntryKind,
+}
+
+/// What an entry does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryKind {
+    /// A new leader's empty entry, or one from the bootstrap. Two clusters that were created with
+    /// the same settings write the same ones.
+    Generic,
+    /// A request that etcd made itself. Like every request, it has a unique id.
+    Internal,
+    /// A request that can change keys, leases or users.
+    Write,
+}
+
+/// An entry that changes the member list. etcd may have rejected it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberChange {
+    pub position: EntryPosition,
+    pub member_id: u64,
+    pub kind: ChangeKind,
+    /// Empty unless the entry adds or updates the member.
+    pub peer_urls: Vec<String>,
+}
+
+/// How an entry changes the member list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeKind {
+    /// Adds a voter, or promotes a learner.
+    AddVoter,
+    AddLearner,
+    Update,
+    Remove,
+    /// A removal that `--force-new-cluster` wrote without the consent of a quorum.
+    ForcedRemove,
+}
+
+/// When the member first received data from a leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Arrival {
+    /// The start of the log was purged.
+    #[default]
+    Unknown,
+    NotYet,
+    /// Entries are written before the state of the same batch, which holds the leader's term.
+    BeforeNextState,
+    InTerm(u64),
+}
+
+impl WalHistory {
+    /// A history that is read from the member's first segment, so that it shows how the log began.
+    pub fn from_first_segment() -> Self {
+        Self {
+            arrival: Arrival::NotYet,
+            ..Self::default()
+        }
+    }
+
+    /// Adds an entry. One that is already held is overwritten, together with all later ones.
+    pub fn add_entry(&mut self, index: u64, entry: LogEntry) {
+        let kept = index.checked_sub(self.offset.saturating_add(1));
+        match kept.filter(|kept| *kept <= self.entries.len() as u64) {
+            Some(kept) => self.entries.truncate(kept as usize),
+            None => self.restart_after(index.saturating_sub(1)),
+        }
+        let changes = &mut self.member_changes;
+        changes.truncate(changes.partition_point(|change| change.position.index < index));
+        if self.arrival == Arrival::NotYet && entry.term > BOOTSTRAP_TERM {
+            self.arrival = Arrival::BeforeNextState;
+            if !self.entries.is_empty() {
+                // No member had any data before the first election that was won.
+                self.blank_votes.retain(|term| *term > entry.term);
+            }
+        }
+        self.entries.push(entry);
+    }
+
+    /// Records what the last added entry does to the member list.
+    pub fn add_member_change(&mut self, change: MemberChange) {
+        self.member_changes.push(change);
+    }
+
+    /// Records that a member announced its client URLs, which it does at every start.
+    pub fn add_start(&mut self, member_id: u64, term: u64) {
+        self.started.entry(member_id).or_insert(term);
+    }
+
+    /// Adds a record of raft's state.
+    pub fn add_state(&mut self, term: u64, has_voted_for_another: bool, commit: u64) {
+        self.term = term;
+        if commit != self.commit.index {
+            self.commit = EntryPosition {
+                index: commit,
+                term,
+            };
+        }
+        match self.arrival {
+            Arrival::NotYet if has_voted_for_another => drop(self.blank_votes.insert(term)),
+            Arrival::BeforeNextState => self.arrival = Arrival::InTerm(term),
+            _ => {}
+        }
+    }
+
+    /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. One from a leader
+    /// replaces the log, whose uncommitted entries may be outdated.
+    pub fn add_snapshot(&mut self, snapshot: EntryPosition) {
+        let is_own = snapshot.index <= self.offset
+            || self.entry(snapshot.index).map(|entry| entry.term) == Some(snapshot.term);
+        if is_own {
+            return;
+        }
+        self.restart_after(snapshot.index);
+        self.received = Some(snapshot);
+        if self.arrival == Arrival::NotYet {
+            self.arrival = Arrival::BeforeNextState;
+        }
+    }
+
+    fn restart_after(&mut self, index: u64) {
+        self.offset = index;
+        self.entries.clear();
+        self.member_changes.clear();
+    }
+
+    /// The entry at `index`, if it is held.
+    pub fn entry(&self, index: u64) -> Option<LogEntry> {
+        let position = index.checked_sub(self.offset.checked_add(1)?)?;
+        self.entries.get(usize::try_from(position).ok()?).copied()
+    }
+
+    /// The held entries with their indexes. There is no gap between them.
+    pub fn entries(&self) -> impl Iterator<Item = (u64, LogEntry)> {
+        let numbered = self.entries.iter().zip(1..);
+        numbered.map(|(entry, number)| (self.offset.saturating_add(number), *entry))
+    }
+
+    /// The index of the last entry that is missing before the held ones.
+    pub fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    /// The last entry, or the snapshot that replaced it.
+    pub fn end(&self) -> EntryPosition {
+        let last_term = self.entries.last().map(|entry| entry.term);
+        EntryPosition {
+            index: self.offset.saturating_add(self.entries.len() as u64),
+            term: last_term
+                .or(self.received.map(|snapshot| snapshot.term))
+                .unwrap_or(0),
+        }
+    }
+
+    /// The last index that the member knew to be committed, and the term in which it learned that.
+    pub fn commit(&self) -> EntryPosition {
+        self.commit
+    }
+
+    /// The changes among the held entries, in order.
+    pub fn member_changes(&self) -> &[MemberChange] {
+        &self.member_changes
+    }
+
+    /// The term of the first start of this member that the log shows.
+    pub fn first_start(&self, member_id: u64) -> Option<u64> {
+        self.started.get(&member_id).copied()
+    }
+
+    /// Whether the log has reached the term in which it first received data. Until then, a member
+    /// whose data was wiped may lack entries that it confirmed before the wipe.
+    pub fn has_caught_up(&self) -> bool {
+        let end = self.end().term;
+        match self.arrival {
+            Arrival::Unknown => end > BOOTSTRAP_TERM,
+            Arrival::NotYet => false,
+            Arrival::BeforeNextState => end >= self.term,
+            Arrival::InTerm(term) => end >= term,
+        }
+    }
+
+    /// The first term in which the member, without any data, voted in a cluster that had some.
+    /// After a wipe, that vote can elect a leader that lacks acknowledged writes.
+    pub fn blank_vote(&self) -> Option<u64> {
+        self.blank_votes.first().copied()
+    }
+
+    /// Whether any held entry is a client's write.
+    pub fn has_writes(&self) -> bool {
+        let mut entries = self.entries.iter();
+        entries.any(|entry| entry.kind == EntryKind::Write)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(history: &mut WalHistory, indexes: std::ops::RangeInclusive<u64>, term: u64) {
+        for index in indexes {
+            let entry = LogEntry {
+                term,
+                checksum: 0,
+                kind: EntryKind::Write,
+            };
+            history.add_entry(index, entry);
+        }
+    }
+
+    #[test]
+    fn only_a_snapshot_from_a_leader_replaces_the_entries() {
+        let mut history = WalHistory::default();
+        add(&mut history, 11..=30, 2);
+        history.add_snapshot(EntryPosition { index: 5, term: 2 });
+        history.add_snapshot(EntryPosition { index: 20, term: 2 });
+        assert_eq!((history.offset(), history.end().index), (10, 30));
+
+        let from_leader = EntryPosition { index: 25, term: 3 };
+        history.add_snapshot(from_leader);
+        assert_eq!((history.entry(24), history.end()), (None, from_leader));
+    }
+
+    #[test]
+    fn a_vote_without_data_is_normal_only_in_the_first_election() {
+        for (vote, expected) in [(2, None), (3, Some(3))] {
+            let mut history = WalHistory::from_first_segment();
+            add(&mut history, 1..=3, BOOTSTRAP_TERM);
+            history.add_state(vote, true, 3);
+            add(&mut history, 4..=9, 2);
+            history.add_state(vote, true, 9);
+            assert_eq!(history.blank_vote(), expected);
+            assert_eq!(history.has_caught_up(), vote == 2);
+        }
+    }
+}

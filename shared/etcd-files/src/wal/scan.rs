@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decodes the records of a checked log into its history.
+
+use std::io;
+use std::path::Path;
+
+use prost::Message;
+
+use super::frame::{Frame, frame_at};
+use super::history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
+use super::record::{RecordKind, SnapshotRecord, State};
+use super::report::{EntryPosition, WalReport};
+use super::segment::segment_name;
+use crate::source::FileSource;
+use crate::window::Window;
+
+const ENTRY_CONF_CHANGE: i32 = 1;
+
+/// The sound records of a log.
+#[derive(Debug)]
+pub struct WalScan {
+    pub history: WalHistory,
+    /// The running checksum after the last record.
+    pub(super) crc: u32,
+    /// The position in [`WalReport::segments`] of the first segment that was read.
+    pub(super) first_segment: usize,
+}
+
+impl WalScan {
+    /// Reads the log in `directory`, of which `report` is the check, up to its first damage.
+    ///
+    /// # Errors
+    /// A segment cannot be read, or has changed since the check.
+    pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
+        let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
+        let mut names = report.segments.iter().map(|segment| &segment.name);
+        let current = names.position(|name| Some(name) == report.starts_in.as_ref());
+        let first_segment = current.filter(|_| has_old_damage).unwrap_or(0);
+        let first = report.segments.get(first_segment);
+        let mut scan = Self {
+            history: match first.and_then(|segment| segment_name(&segment.name)) {
+                Some((0, _)) => WalHistory::from_first_segment(),
+                _ => WalHistory::default(),
+            },
+            crc: 0,
+            first_segment,
+        };
+        let owner = report.identity.map_or(0, |identity| identity.member_id);
+        for segment in report.segments.iter().skip(first_segment) {
+            scan.read_segment(&directory.join(&segment.name), segment.used_bytes, owner)?;
+        }
+        Ok(scan)
+    }
+
+    fn read_segment(&mut self, path: &Path, used_bytes: u64, owner: u64) -> io::Result<()> {
+        let file = FileSource::open(path)?;
+        let mut window = Window::new(&file);
+        let mut offset = 0;
+        while offset < used_bytes {
+            let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+                return Err(io::Error::other("the log has changed since it was checked"));
+            };
+            (offset, self.crc) = (next, record.crc);
+            match record.known_kind() {
+                Some(RecordKind::Entry) => self.add_entry(&Entry::decode(record.data())?)?,
+                Some(RecordKind::State) => {
+                    let State { term, vote, commit } = State::decode(record.data())?;
+                    let is_for_another = vote != 0 && vote != owner;
+                    self.history.add_state(term, is_for_another, commit);
+                }
+                Some(RecordKind::Snapshot) => {
+                    let SnapshotRecord { index, term } = SnapshotRecord::decode(record.data())?;
+                    self.history.add_snapshot(EntryPosition { index, term });
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn add_entry(&mut self, entry: &Entry) -> io::Result<()> {
+        let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
+        let mut change = None;
+        let mut kind = EntryKind::Internal;
+        if entry.kind == ENTRY_CONF_CHANGE {
+            change = Some(ConfChange::decode(data)?.at(EntryPosition { index, term }));
+        } else if let Ok(request) = Request::decode(data) {
+            kind = request.kind();
+            if let Some(member) = request.started_member() {
+                self.history.add_start(member, term);
+            }
+        } else {
+            kind = EntryKind::Write;
+        }
+        if data.is_empty() || term == BOOTSTRAP_TERM {
+            kind = EntryKind::Generic;
+        }
+        let checksum = crc32c::crc32c(data);
+        let entry = LogEntry {
+            term,
+            checksum,
+            kind,
+        };
+        self.history.add_entry(index, entry);
+        if let Some(change) = change {
+            self.history.add_member_change(change);
+        }
+        Ok(())
+    }
+}
+
+/// `raftpb.Entry`.
+#[derive(Message)]
+struct Entry {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+    #[prost(uint64, tag = "3")]
+    index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
+}
+
+/// `raftpb.ConfChange`.
+#[derive(Message)]
+struct ConfChange {
+    #[prost(uint64, tag = "1")]
+    request_id: u64,
+    #[prost(int32, tag = "2")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    member_id: u64,
+    /// The member as JSON.
+    #[prost(bytes = "vec", tag = "4")]
+    context: Vec<u8>,
+}
+
+impl ConfChange {
+    fn at(&self, position: EntryPosition) -> MemberChange {
+        let member: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
+        let urls = member["peerURLs"].as_array().into_iter().flatten();
+        MemberChange {
+            position,
+            member_id: self.member_id,
+            kind: match (self.kind, self.request_id) {
+                // Every removal that went through the API has a request id.
+                (1, 0) => ChangeKind::ForcedRemove,
+                (1, _) => ChangeKind::Remove,
+                (2, _) => ChangeKind::Update,
+                (3, _) => ChangeKind::AddLearner,
+                _ => ChangeKind::AddVoter,
+            },
+            peer_urls: urls
+                .filter_map(|url| Some(url.as_str()?.to_owned()))
+                .collect(),
+        }
+    }
+}
+
+/// The fields of `etcdserverpb.InternalRaftRequest`, and of the older `etcdserverpb.Request`, that
+/// identify etcd's own requests. Before 3.6, etcd sends those in the older format.
+#[derive(Message)]
+struct Request {
+    #[prost(bytes = "vec", tag = "2")]
+    v2_method: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    v2_path: Vec<u8>,
+    /// Every health check lists the alarms through the log.
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<Unread>,
+    #[prost(message, optional, tag = "1300")]
+    cluster_version: Option<Unread>,
+    #[prost(message, optional, tag = "1301")]
+    member_attributes: Option<MemberAttributes>,
+}
+
+#[derive(PartialEq, Message)]
+struct Unread {}
+
+/// `membershippb.ClusterMemberAttrSetRequest`.
+#[derive(PartialEq, Message)]
+struct MemberAttributes {
+    #[prost(uint64, tag = "1")]
+    member_id: u64,
+}
+
+impl Request {
+    fn kind(&self) -> EntryKind {
+        let is_internal = match self.v2_method.as_slice() {
+            b"SYNC" | b"QGET" => true,
+            b"PUT" => self.v2_path.starts_with(b"/0/"),
+            _ => {
+                self.alarm.is_some()
+                    || self.cluster_version.is_some()
+                    || self.member_attributes.is_some()
+            }
+        };
+        match is_internal {
+            true => EntryKind::Internal,
+            false => EntryKind::Write,
+        }
+    }
+
+    fn started_member(&self) -> Option<u64> {
+        if let Some(attributes) = &self.member_attributes {
+            return Some(attributes.member_id);
+        }
+        let path = std::str::from_utf8(&self.v2_path).ok()?;
+        let id = path
+            .strip_prefix("/0/members/")?
+            .strip_suffix("/attributes")?;
+        u64::from_str_radix(id, 16).ok()
+    }
+}
