@@ -21,8 +21,8 @@ mod scan;
 mod wrapper;
 
 pub use catalogue::{
-    Catalogue, CatalogueError, Group, OverWhen, Project, ProjectVersion, Severity, Signature, Text,
-    TextKind, VersionRange, catalogue,
+    Catalogue, CatalogueError, Group, Origin, OverWhen, Project, ProjectVersion, Severity,
+    Signature, Text, TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
     ExitKind, ExitNote, Finding, LogDiagnosis, LogsReport, MemberState, Note, Verdict, Window,

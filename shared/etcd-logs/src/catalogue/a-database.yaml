@@ -6,6 +6,7 @@ signatures:
   - id: db-multiref
     severity: fatal
     rank: 10
+    origin: data
     title: "a page of the database is referenced twice"
     cause: "page {page} of member/snap/db is referenced twice: the database is corrupt and every start panics"
     meaning: >-
@@ -35,6 +36,7 @@ signatures:
   - id: db-oob
     severity: fatal
     rank: 10
+    origin: data
     title: "the database refers to a page beyond its end"
     cause: "a page of member/snap/db refers to page {page}, beyond the high-water mark {mark}"
     meaning: >-
@@ -55,6 +57,7 @@ signatures:
   - id: db-badtype
     severity: fatal
     rank: 10
+    origin: data
     title: "a database page has an invalid type"
     cause: "page {page} of member/snap/db has the invalid type {type}: it was zeroed or overwritten"
     meaning: >-
@@ -74,6 +77,7 @@ signatures:
   - id: db-pageid
     severity: fatal
     rank: 10
+    origin: data
     title: "a database page was overwritten by another page"
     cause: "page {page} of member/snap/db has the header of page {found}"
     meaning: >-
@@ -101,6 +105,7 @@ signatures:
   - id: db-alreadyfreed
     severity: fatal
     rank: 10
+    origin: data
     title: "a database page was freed twice"
     cause: "a write tried to free page {page} of member/snap/db a second time"
     meaning: >-
@@ -122,6 +127,7 @@ signatures:
   - id: db-freelist
     severity: fatal
     rank: 10
+    origin: data
     title: "the database freelist is corrupt"
     cause: "page {page} of member/snap/db should be the freelist but has type {type}"
     meaning: >-
@@ -143,6 +149,7 @@ signatures:
   - id: db-open
     severity: fatal
     rank: 10
+    origin: data
     title: "the database file cannot be opened"
     cause: "member/snap/db cannot be opened: {reason}"
     meaning: >-
@@ -185,6 +192,7 @@ signatures:
   - id: db-meta
     severity: fatal
     rank: 10
+    origin: data
     title: "both meta pages of the database are invalid"
     meaning: >-
       bbolt keeps two copies of its root record. Both failed their checksum, either when the file
@@ -206,6 +214,7 @@ signatures:
   - id: db-highwater
     severity: fatal
     rank: 10
+    origin: data
     title: "the database tree is inconsistent"
     meaning: >-
       bbolt found an invalid page while reading the tree. The file is corrupt.
@@ -230,6 +239,7 @@ signatures:
   - id: db-sigbus
     severity: fatal
     rank: 12
+    origin: data
     title: "the database file is truncated or unreadable"
     meaning: >-
       etcd accessed the memory-mapped database beyond the end of the truncated file, or the disk
@@ -252,6 +262,7 @@ signatures:
   - id: db-mmap
     severity: fatal
     rank: 14
+    origin: other
     title: "the database file cannot grow or be mapped"
     meaning: >-
       bbolt could not map or extend its file because memory, address space or disk space ran
@@ -278,6 +289,7 @@ signatures:
   - id: db-commit
     severity: fatal
     rank: 14
+    origin: other
     title: "a database transaction could not be committed"
     cause: "a database transaction failed: {reason}"
     meaning: >-
@@ -311,6 +323,7 @@ signatures:
   - id: db-flock
     severity: warning
     rank: 19
+    origin: other
     title: "the database file is locked by another process"
     meaning: >-
       etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd or another
@@ -335,6 +348,7 @@ signatures:
   - id: db-check
     severity: offline
     rank: 15
+    origin: data
     title: "an offline check found freelist errors in the database"
     meaning: >-
       This message comes from an offline bbolt check, never from a running etcd. An unreachable page
@@ -361,6 +375,7 @@ signatures:
   - id: snapfile-check
     severity: offline
     rank: 15
+    origin: other
     title: "a snapshot file failed its integrity check"
     meaning: >-
       `snapshot status` or `snapshot restore` found that the file is damaged or lacks the hash that

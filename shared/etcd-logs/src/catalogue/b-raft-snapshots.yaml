@@ -6,6 +6,7 @@ signatures:
   - id: snap-corrupt
     severity: error
     rank: 16
+    origin: data
     title: "a raft snapshot file is corrupt"
     meaning: >-
       A .snap file fails its checksum or cannot be decoded. etcd renames it to .broken and tries the
@@ -33,6 +34,7 @@ signatures:
   - id: snap-broken
     severity: warning
     rank: 17
+    origin: data
     title: "a corrupt raft snapshot file was renamed"
     meaning: >-
       etcd found a corrupt raft snapshot and renamed the file, or failed to rename it.
@@ -52,6 +54,7 @@ signatures:
   - id: snap-none
     severity: error
     rank: 16
+    origin: data
     title: "no raft snapshot is available"
     meaning: >-
       There is no readable .snap file. This is normal on a new member. If a write-ahead log
@@ -70,6 +73,7 @@ signatures:
   - id: snap-db-missing
     severity: fatal
     rank: 11
+    origin: data
     title: "the database file of a raft snapshot is missing"
     meaning: >-
       The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or lost
@@ -99,6 +103,7 @@ signatures:
   - id: snap-recover
     severity: fatal
     rank: 14
+    origin: data
     title: "the member could not recover from its raft snapshot"
     meaning: >-
       etcd panicked while loading the raft snapshot at startup. The error gives the cause, often a
@@ -132,6 +137,7 @@ signatures:
   - id: snap-index
     severity: fatal
     rank: 10
+    origin: data
     title: "the database is older than the raft snapshot"
     cause: "the database is at index {db} but the raft snapshot is at {snapshot}: an old db file was restored, or writes were lost"
     meaning: >-
@@ -150,6 +156,7 @@ signatures:
   - id: db-gone
     severity: fatal
     rank: 10
+    origin: data
     title: "the database file is missing"
     cause: "the database {path} is missing although a write-ahead log exists"
     meaning: >-
@@ -170,6 +177,7 @@ signatures:
   - id: cindex-never
     severity: warning
     rank: 60
+    origin: data
     title: "the database has no consistent index"
     meaning: >-
       The database never recorded how far the raft log was applied: it is brand new, very old,
@@ -189,6 +197,7 @@ signatures:
   - id: snap-send-fail
     severity: error
     rank: 32
+    origin: other
     title: "a database snapshot could not be transferred"
     meaning: >-
       The leader failed to send its database to a new or lagging member, because of a network

@@ -6,6 +6,7 @@ signatures:
   - id: wal-crc
     severity: fatal
     rank: 11
+    origin: data
     title: "a record of the write-ahead log is damaged"
     meaning: >-
       A WAL record fails its checksum. etcd repairs an incomplete last record automatically, so
@@ -33,6 +34,7 @@ signatures:
   - id: wal-unrepairable
     severity: fatal
     rank: 13
+    origin: data
     title: "the write-ahead log cannot be read"
     cause: "the write-ahead log cannot be read: {reason}"
     meaning: >-
@@ -67,6 +69,7 @@ signatures:
   - id: wal-open
     severity: fatal
     rank: 13
+    origin: data
     title: "the write-ahead log cannot be opened"
     meaning: >-
       WAL files are missing, unreadable, or there is a gap in their numbers. Moving only snap/ away
@@ -99,6 +102,7 @@ signatures:
   - id: wal-snap
     severity: fatal
     rank: 12
+    origin: data
     title: "the write-ahead log does not match the raft snapshot"
     meaning: >-
       The WAL has no record of the snapshot in member/snap. Files from different members or
@@ -119,6 +123,7 @@ signatures:
   - id: wal-slice
     severity: fatal
     rank: 12
+    origin: data
     title: "entries are missing from the write-ahead log"
     meaning: >-
       Entries are missing inside the WAL: it is damaged or partly from another run.
@@ -136,6 +141,7 @@ signatures:
   - id: wal-maxentry
     severity: fatal
     rank: 12
+    origin: data
     title: "a record of the write-ahead log is longer than its file"
     meaning: >-
       The length of a record points past the end of the segment: the WAL is torn or damaged,
@@ -165,6 +171,7 @@ signatures:
   - id: wal-save
     severity: fatal
     rank: 14
+    origin: other
     title: "the write-ahead log cannot be written"
     meaning: >-
       Appending to the WAL or deleting an old segment failed and etcd stopped. The disk is full or

@@ -6,6 +6,7 @@ signatures:
   - id: raft-tocommit
     severity: fatal
     rank: 10
+    origin: data
     title: "this member lost raft entries that it had acknowledged"
     cause: "entries up to {commit} were acknowledged but the raft log ends at {last}: data was wiped or rolled back under the same member id"
     meaning: >-
@@ -31,6 +32,7 @@ signatures:
   - id: raft-commit-range
     severity: fatal
     rank: 10
+    origin: data
     title: "the stored raft state points outside the raft log"
     cause: "the stored commit index {commit} is outside the raft log [{first}, {last}]"
     meaning: >-
@@ -50,6 +52,7 @@ signatures:
   - id: raft-conflict
     severity: fatal
     rank: 10
+    origin: data
     title: "members have conflicting raft histories"
     cause: "raft entry {entry} conflicts with a committed entry (committed up to {committed})"
     meaning: >-
@@ -70,6 +73,7 @@ signatures:
   - id: raft-confstate
     severity: fatal
     rank: 14
+    origin: data
     title: "the stored raft state has no member configuration"
     meaning: >-
       etcd 3.7 starts from the latest snapshot record in the WAL, and that record does not list
@@ -88,6 +92,7 @@ signatures:
   - id: raft-election
     severity: warning
     rank: 56
+    origin: other
     title: "the member keeps starting elections"
     meaning: >-
       No heartbeat arrived from a leader within the election timeout. One election at startup is
@@ -109,6 +114,7 @@ signatures:
   - id: raft-lostleader
     severity: warning
     rank: 57
+    origin: other
     title: "the leader was lost or changed"
     meaning: >-
       This member lost its leader or saw a new one. Occasional changes are harmless. etcd's
@@ -132,6 +138,7 @@ signatures:
   - id: raft-stepdown
     severity: warning
     rank: 54
+    origin: other
     title: "the leader stepped down because it lost quorum"
     meaning: >-
       The leader had no response from a majority within the election timeout, so it stepped down.

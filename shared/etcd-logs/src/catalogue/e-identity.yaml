@@ -6,6 +6,7 @@ signatures:
   - id: cluster-id-mismatch
     severity: error
     rank: 20
+    origin: data
     title: "two members belong to different clusters"
     cause: "this member of cluster {local_cluster} receives requests from a member of cluster {remote_cluster}"
     meaning: >-
@@ -52,6 +53,7 @@ signatures:
   - id: member-id-mismatch
     severity: error
     rank: 21
+    origin: other
     title: "a peer expects another member at this address"
     cause: "a peer expects member {got} here, but this is member {want}"
     meaning: >-
@@ -81,6 +83,7 @@ signatures:
   - id: member-not-found
     severity: error
     rank: 23
+    origin: other
     title: "a member is not in the member list of its peer"
     cause: "member {peer} is not in the member list of cluster {cluster}"
     meaning: >-
@@ -109,6 +112,7 @@ signatures:
   - id: removed-stream
     severity: warning
     rank: 24
+    origin: other
     title: "a removed member is still running"
     cause: "the removed member {peer} is still running and connects to this member"
     meaning: >-
@@ -138,6 +142,7 @@ signatures:
   - id: member-removed
     severity: fatal
     rank: 18
+    origin: data
     title: "this member was removed from the cluster"
     cause: "member {member} was permanently removed from the cluster; its data directory cannot be used again"
     meaning: >-
@@ -169,6 +174,7 @@ signatures:
   - id: already-bootstrapped
     severity: fatal
     rank: 18
+    origin: data
     title: "an existing member has lost its data"
     cause: "member {member} is already in the cluster but started with an empty data directory"
     meaning: >-
@@ -188,6 +194,7 @@ signatures:
   - id: count-unequal
     severity: fatal
     rank: 18
+    origin: data
     title: "--initial-cluster does not match the member list"
     meaning: >-
       --initial-cluster-state is "existing", but the number of members in --initial-cluster differs
@@ -212,6 +219,7 @@ signatures:
   - id: peerurl-nomatch
     severity: fatal
     rank: 17
+    origin: data
     title: "a peer URL differs from the one in the member list"
     meaning: >-
       The number of members is correct, but a peer URL differs because of a typo, a changed
@@ -232,6 +240,7 @@ signatures:
   - id: address-changed
     severity: error
     rank: 21
+    origin: node
     title: "this server's address differs from its address in the member list"
     cause: "this server is {expected}, but the member list has {listed}"
     meaning: >-
@@ -251,6 +260,7 @@ signatures:
   - id: fetch-cluster
     severity: fatal
     rank: 22
+    origin: other
     title: "the member cannot fetch cluster information from any peer"
     meaning: >-
       --initial-cluster-state is "existing", but no peer in --initial-cluster responds on its peer
@@ -276,6 +286,7 @@ signatures:
   - id: incompatible
     severity: fatal
     rank: 18
+    origin: node
     title: "this etcd version is incompatible with the running cluster"
     meaning: >-
       This binary is outside the range of versions that the running cluster accepts. The entry
@@ -292,6 +303,7 @@ signatures:
   - id: name-not-in-list
     severity: fatal
     rank: 18
+    origin: data
     title: "--name is not in --initial-cluster"
     cause: "the name {name} is not in --initial-cluster"
     meaning: >-
@@ -308,6 +320,7 @@ signatures:
   - id: advertise-mismatch
     severity: fatal
     rank: 18
+    origin: data
     title: "--initial-cluster and --initial-advertise-peer-urls differ"
     meaning: >-
       For this member's name the peer URL in --initial-cluster is not the one in
@@ -329,6 +342,7 @@ signatures:
   - id: dup-url
     severity: fatal
     rank: 19
+    origin: other
     title: "two members share a URL or a name"
     meaning: >-
       A URL appears twice in --initial-cluster, or two members have the same name, which `member
@@ -355,6 +369,7 @@ signatures:
   - id: local-id
     severity: fatal
     rank: 19
+    origin: data
     title: "this member is missing from its member list or is listed twice"
     meaning: >-
       The member id computed at startup is not in the list built from the flags, or two entries are
@@ -374,6 +389,7 @@ signatures:
   - id: restore-flags
     severity: fatal
     rank: 18
+    origin: data
     title: "this member is not in the member list of its own data"
     meaning: >-
       This usually follows a snapshot restore that did not specify the member name, peer URL and
@@ -392,6 +408,7 @@ signatures:
   - id: no-config
     severity: fatal
     rank: 19
+    origin: data
     title: "the data directory is empty and no initial cluster is configured"
     meaning: >-
       The data directory is empty or foreign and no bootstrap flags are given: a wrong
@@ -419,6 +436,7 @@ signatures:
   - id: removal-panic
     severity: fatal
     rank: 10
+    origin: data
     title: "etcd panics while replaying a member removal"
     meaning: >-
       This is a bug in etcd 3.5.0: after a member was removed, members that restart panic while they
@@ -448,6 +466,7 @@ signatures:
   - id: promotion-panic
     severity: fatal
     rank: 18
+    origin: data
     title: "etcd panics while replaying a membership change"
     meaning: >-
       In etcd 3.6.0 to 3.6.3, a member can panic at startup when it replays the promotion of a
@@ -468,6 +487,7 @@ signatures:
   - id: discovery
     severity: error
     rank: 25
+    origin: data
     title: "cluster discovery failed"
     meaning: >-
       With zap, etcd logs every returned startup error as "discovery failed". The cause is in the

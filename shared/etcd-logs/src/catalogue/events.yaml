@@ -9,6 +9,15 @@
   step: 2
   texts:
     - { text: "configuring peer listeners", kind: zap-msg }
+    # A start that fails on its flags may print nothing else. Without these texts, its error would be
+    # attributed to the previous run, or ignored if that run was shut down.
+    - { text: "flag provided but not defined: -", kind: plain }
+    - { text: "invalid value {value:quoted} for flag -", kind: plain }
+    - { text: "invalid boolean value {value:quoted} for -", kind: plain }
+    - { text: "flag needs an argument: -", kind: plain }
+    - { text: "error verifying flags, ", kind: capnslog }
+    - { text: "failed to verify flags", kind: zap-msg }
+    - { text: "is shadowed by corresponding command-line flag", kind: any }
 - event: start
   step: 3
   texts:

@@ -6,6 +6,7 @@ signatures:
   - id: not-enough-started
     severity: refused
     rank: 72
+    origin: other
     title: "a membership change was refused: too few started members"
     meaning: >-
       After the change fewer members than a quorum would be running. Members that were added
@@ -36,6 +37,7 @@ signatures:
   - id: unhealthy-cluster
     severity: refused
     rank: 71
+    origin: other
     title: "a membership change was refused: not all members are connected"
     meaning: >-
       Up to 3.5.29 and 3.6.10 the serving member must have been connected to all voters for five
@@ -73,6 +75,7 @@ signatures:
   - id: remove-breaks-quorum
     severity: refused
     rank: 70
+    origin: other
     title: "a member removal was refused: it would break quorum"
     meaning: >-
       Without this active member fewer members than a quorum would be active. A member that is
@@ -94,6 +97,7 @@ signatures:
   - id: member-notfound
     severity: refused
     rank: 74
+    origin: other
     title: "the member ID was not found"
     meaning: >-
       The member was already removed, or a decimal ID was used. etcdctl prints decimal IDs in
@@ -111,6 +115,7 @@ signatures:
   - id: peerurl-exists
     severity: refused
     rank: 73
+    origin: other
     title: "the peer URL or id is already in the member list"
     meaning: >-
       A member with this peer URL is listed: the old entry was not removed, or an earlier
@@ -133,6 +138,7 @@ signatures:
   - id: learner-notready
     severity: refused
     rank: 75
+    origin: other
     title: "the learner is not in sync yet"
     meaning: >-
       The learner is not running or has replicated less than 90% of the leader's log.
@@ -153,6 +159,7 @@ signatures:
   - id: learner-not
     severity: refused
     rank: 78
+    origin: other
     title: "the member is already a voting member"
     meaning: >-
       A client tried to promote a member that is not a learner.
@@ -170,6 +177,7 @@ signatures:
   - id: learner-toomany
     severity: refused
     rank: 76
+    origin: other
     title: "the cluster already has a learner"
     meaning: >-
       By default only one learner is allowed at a time.
@@ -187,6 +195,7 @@ signatures:
   - id: learner-toomany-boot
     severity: fatal
     rank: 18
+    origin: node
     title: "promoted members became learners again after an upgrade"
     meaning: >-
       Promotions done under 3.5.1 to 3.5.19 were not stored where 3.6 reads them, so those members
@@ -206,6 +215,7 @@ signatures:
   - id: learner-rpc
     severity: info
     rank: 79
+    origin: other
     title: "a client sent a request that a learner cannot serve"
     meaning: >-
       Learners answer serializable reads only, so `endpoint health` on a learner fails by

@@ -6,6 +6,7 @@ signatures:
   - id: nospace
     severity: critical
     rank: 26
+    origin: other
     title: "the database reached its quota"
     meaning: >-
       The database exceeded --quota-backend-bytes (2 GiB by default, with a suggested maximum of
@@ -50,6 +51,7 @@ signatures:
   - id: alarm-raised
     severity: critical
     rank: 28
+    origin: other
     title: "an alarm is active"
     cause: "the alarm {alarm} was raised for member {peer}"
     meaning: >-
@@ -73,6 +75,7 @@ signatures:
   - id: corrupt-cluster
     severity: critical
     rank: 25
+    origin: other
     title: "the CORRUPT alarm is active"
     meaning: >-
       etcd rejects requests because one member's data differs from the others.
@@ -101,6 +104,7 @@ signatures:
   - id: hash-divergence
     severity: critical
     rank: 15
+    origin: data
     title: "a member's data differs from its peers"
     meaning: >-
       Two members have different key-value hashes at the same revision. A bug in etcd 3.5.0 to
@@ -140,6 +144,7 @@ signatures:
   - id: future-rev
     severity: error
     rank: 61
+    origin: other
     title: "a client requested a future revision"
     meaning: >-
       A client requested a revision that the store has not reached, because an older snapshot was
@@ -158,6 +163,7 @@ signatures:
   - id: disk-full
     severity: fatal
     rank: 30
+    origin: other
     title: "the file system is full"
     meaning: >-
       The file system (not the etcd quota) has no space left. etcd stops, or leaves its last
@@ -175,12 +181,12 @@ signatures:
   - id: disk-ro
     severity: fatal
     rank: 31
+    origin: node
     title: "the disk is failing or the file system is read-only"
     meaning: >-
       The file system became read-only, reports I/O errors or needs a repair.
     remedy: >-
-      Check `dmesg` and `smartctl -a`. Repair or replace the disk, then replace this member.
-    command: "kubectl etcd-replace node {member}"
+      Check `dmesg` and `smartctl -a`, then repair or replace the disk and mount it writable.
     references:
       - "errno EROFS"
       - "errno EIO"

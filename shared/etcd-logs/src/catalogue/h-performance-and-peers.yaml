@@ -6,6 +6,7 @@ signatures:
   - id: slow-apply
     severity: warning
     rank: 63
+    origin: other
     title: "requests take too long"
     meaning: >-
       Applying a request took more than 100 ms because of a slow disk, too little CPU, or very large
@@ -28,6 +29,7 @@ signatures:
   - id: slow-fsync
     severity: warning
     rank: 60
+    origin: other
     title: "the disk is slow"
     cause: "an fdatasync of the write-ahead log took {took}"
     meaning: >-
@@ -51,6 +53,7 @@ signatures:
   - id: slow-heartbeat
     severity: warning
     rank: 62
+    origin: other
     title: "the leader is sending heartbeats late"
     meaning: >-
       The leader missed its heartbeat interval because disk, CPU or network stalled. Elections
@@ -77,6 +80,7 @@ signatures:
   - id: slow-readindex
     severity: warning
     rank: 58
+    origin: other
     title: "linearizable reads are timing out"
     meaning: >-
       The leader does not confirm reads in time. The cluster has no quorum or no leader, or the
@@ -103,6 +107,7 @@ signatures:
   - id: clock
     severity: warning
     rank: 64
+    origin: other
     title: "the clocks of two members differ"
     cause: "the clock of peer {peer} differs by {drift}"
     meaning: >-
@@ -125,6 +130,7 @@ signatures:
   - id: peer-unhealthy
     severity: warning
     rank: 50
+    origin: other
     title: "a peer is unreachable"
     cause: "peer {peer} is unreachable"
     meaning: >-
@@ -149,6 +155,7 @@ signatures:
   - id: peer-lost
     severity: warning
     rank: 51
+    origin: other
     title: "the connection to a peer was lost"
     cause: "the connection to peer {peer} was lost"
     meaning: >-
@@ -178,6 +185,7 @@ signatures:
   - id: peer-dropped
     severity: warning
     rank: 55
+    origin: other
     title: "messages to a peer were dropped"
     cause: "messages to peer {peer} were dropped because the send buffer is full"
     meaning: >-
@@ -202,6 +210,7 @@ signatures:
   - id: peer-url
     severity: warning
     rank: 53
+    origin: other
     title: "a member's peer URL is unreachable"
     cause: "member {peer} is unreachable at {url}"
     meaning: >-
@@ -224,6 +233,7 @@ signatures:
   - id: no-leader
     severity: critical
     rank: 52
+    origin: other
     title: "there is no leader"
     meaning: >-
       Clients receive this error while the cluster has no stable leader.
@@ -244,6 +254,7 @@ signatures:
   - id: timeout
     severity: error
     rank: 59
+    origin: other
     title: "requests are timing out"
     meaning: >-
       A proposal was not committed in time because of a lost quorum, an election, or a slow disk.
@@ -268,6 +279,7 @@ signatures:
   - id: overload
     severity: error
     rank: 61
+    origin: other
     title: "requests are too frequent or too large"
     meaning: >-
       The applied index lags the committed one by more than 5000 entries, or a request is
@@ -289,6 +301,7 @@ signatures:
   - id: publish
     severity: warning
     rank: 58
+    origin: other
     title: "the member cannot register with the cluster"
     meaning: >-
       The member is running but cannot reach a quorum to publish its name and client URLs. A new
@@ -311,6 +324,7 @@ signatures:
   - id: stopped
     severity: info
     rank: 90
+    origin: other
     title: "a request arrived during shutdown"
     meaning: >-
       A request arrived while this etcd was shutting down.
@@ -327,6 +341,7 @@ signatures:
   - id: fd-limit
     severity: warning
     rank: 33
+    origin: other
     title: "etcd is running out of file descriptors"
     meaning: >-
       More than 80% of the allowed file descriptors are in use.
@@ -347,6 +362,7 @@ signatures:
   - id: oom
     severity: fatal
     rank: 19
+    origin: node
     title: "etcd ran out of memory"
     meaning: >-
       The process could not allocate memory or was killed for using too much. The usual cause is a
@@ -398,6 +414,7 @@ signatures:
   - id: unit-killed
     severity: fatal
     rank: 20
+    origin: other
     title: "etcd was killed with SIGKILL"
     meaning: >-
       systemd reports that the process was killed. The sender can be the OOM killer, systemd

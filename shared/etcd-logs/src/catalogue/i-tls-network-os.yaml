@@ -6,6 +6,7 @@ signatures:
   - id: tls-bad-cert
     severity: error
     rank: 44
+    origin: connection
     title: "a TLS certificate was rejected"
     meaning: >-
       One side of a connection rejected the other's certificate. The log of the side that
@@ -47,6 +48,7 @@ signatures:
   - id: tls-expired
     severity: critical
     rank: 40
+    origin: connection
     title: "a certificate has expired or is not yet valid"
     meaning: >-
       A certificate has expired or is not valid yet, or the clock of the host is wrong.
@@ -67,6 +69,7 @@ signatures:
   - id: tls-unknown-ca
     severity: error
     rank: 41
+    origin: connection
     title: "a certificate is signed by an unknown CA"
     meaning: >-
       The certificate was signed by a CA that the other side does not trust. A new node has its own
@@ -90,6 +93,7 @@ signatures:
   - id: tls-san
     severity: error
     rank: 42
+    origin: connection
     title: "a certificate is not valid for this address"
     meaning: >-
       The address or name used is not among the SANs of the certificate; etcd also checks the
@@ -116,6 +120,7 @@ signatures:
   - id: tls-eku
     severity: error
     rank: 43
+    origin: connection
     title: "a certificate is missing or has the wrong key usage"
     meaning: >-
       The certificate lacks clientAuth or serverAuth, or this member sent none to another.
@@ -136,6 +141,7 @@ signatures:
   - id: tls-no-client-cert
     severity: refused
     rank: 75
+    origin: other
     title: "a client without a certificate was refused"
     meaning: >-
       A client connected without a certificate while --client-cert-auth or
@@ -156,6 +162,7 @@ signatures:
   - id: tls-plain
     severity: error
     rank: 43
+    origin: connection
     title: "one side uses HTTP and the other HTTPS"
     meaning: >-
       One side uses TLS and the other does not.
@@ -175,6 +182,7 @@ signatures:
   - id: tls-file
     severity: fatal
     rank: 34
+    origin: node
     title: "a certificate or key file is unusable"
     meaning: >-
       A certificate or key file is missing, empty, not PEM, or the key belongs to another
@@ -187,19 +195,48 @@ signatures:
     texts:
       - text: "tls: failed to find any PEM data in certificate input"
         kind: os
+      - text: "tls: failed to find any PEM data in key input"
+        kind: os
       - text: "tls: private key does not match public key"
         kind: os
       - text: "open {path:any}: no such file or directory"
         kind: os
-        except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT"]
+        except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT", "verify flags", "verifying flags"]
       - text: "open {path:any}: permission denied"
         kind: os
         needs: [".pem: ", ".key: ", ".crt: "]
         except: ["JWT"]
+      - text: "read {path:any}: is a directory"
+        kind: os
+        fatal_only: true
+        except: ["/member/", "JWT", "verifying flags"]
+
+  - id: flag-file
+    severity: fatal
+    rank: 19
+    origin: node
+    title: "the configuration file or the log file cannot be opened"
+    cause: "etcd cannot open {path}"
+    meaning: >-
+      etcd opens the files in --config-file and --log-outputs while it checks its flags, and exits
+      if one of them is missing or not accessible. The data directory is not affected.
+    remedy: >-
+      Restore the file or its directory, or correct the path in --config-file or --log-outputs.
+      Check that the user that runs etcd has access to it.
+    references:
+      - "etcd etcdmain/config.go"
+    texts:
+      - text: "open {path:word}: no such file or directory"
+        kind: os
+        needs: ["verify flags", "verifying flags"]
+      - text: "open {path:word}: permission denied"
+        kind: os
+        needs: ["verify flags", "verifying flags"]
 
   - id: jwt-key
     severity: fatal
     rank: 19
+    origin: node
     title: "the JWT signing key cannot be loaded"
     meaning: >-
       etcd cannot read or parse the key or the options given in --auth-token. The data directory
@@ -220,6 +257,7 @@ signatures:
   - id: net-refused
     severity: error
     rank: 54
+    origin: other
     title: "a connection was refused"
     meaning: >-
       Nothing listens at the address: etcd is down there, or listens elsewhere.
@@ -238,6 +276,7 @@ signatures:
   - id: net-timeout
     severity: error
     rank: 54
+    origin: other
     title: "a connection timed out"
     meaning: >-
       Packets are lost or filtered (firewall, security group, routing), or the server is too
@@ -264,6 +303,7 @@ signatures:
   - id: net-dns
     severity: error
     rank: 49
+    origin: connection
     title: "a host name does not resolve"
     cause: "the name {host} does not resolve"
     meaning: >-
@@ -283,6 +323,7 @@ signatures:
   - id: net-proxy
     severity: error
     rank: 45
+    origin: connection
     title: "an HTTP proxy intercepts traffic between members"
     meaning: >-
       HTTP_PROXY or HTTPS_PROXY is set for the process, and NO_PROXY does not include the etcd
@@ -303,6 +344,7 @@ signatures:
   - id: bind
     severity: fatal
     rank: 30
+    origin: node
     title: "a port is already in use"
     cause: "another process is already listening on {address}"
     meaning: >-
@@ -324,13 +366,16 @@ signatures:
   - id: bind-addr
     severity: fatal
     rank: 30
+    origin: node
     title: "the listen address does not belong to this host"
     cause: "this host has no address {address} to listen on"
     meaning: >-
       A listen URL has an address that this host does not have (it changed, or a virtual
       address is elsewhere), or a name.
     remedy: >-
-      Set --listen-client-urls and --listen-peer-urls to IP addresses of this host.
+      If the node's address has changed, restore it, or put the new one in the member's URLs and
+      certificates and run `etcdctl member update`. Otherwise set --listen-client-urls and
+      --listen-peer-urls to IP addresses of this host.
     references:
       - "etcd embed/config.go"
     texts:
@@ -345,6 +390,7 @@ signatures:
   - id: perm
     severity: fatal
     rank: 32
+    origin: node
     title: "access to the data directory is denied"
     meaning: >-
       The owner, mode or SELinux label of the data directory denies access, for example after
@@ -357,7 +403,7 @@ signatures:
     texts:
       - text: "permission denied"
         kind: os
-        except: ["etcdserver: permission denied", "auth: permission denied", "JWT", ".pem: ", ".key: ", ".crt: "]
+        except: ["etcdserver: permission denied", "auth: permission denied", "JWT", ".pem: ", ".key: ", ".crt: ", "verify flags", "verifying flags"]
       - text: "cannot access data directory: {reason:any}"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
@@ -378,6 +424,7 @@ signatures:
   - id: env-unknown
     severity: info
     rank: 95
+    origin: other
     title: "an unknown ETCD_ variable is set"
     meaning: >-
       An environment variable begins with ETCD_ but matches no flag. Kubernetes sets such
@@ -395,6 +442,7 @@ signatures:
   - id: data-junk
     severity: warning
     rank: 80
+    origin: other
     title: "the data directory contains unexpected files"
     meaning: >-
       There are files in the data directory that etcd does not know, for example a backup.
@@ -412,6 +460,7 @@ signatures:
   - id: flags
     severity: fatal
     rank: 19
+    origin: node
     title: "the etcd flags are invalid"
     meaning: >-
       Flags contradict each other, are unknown, or belong to another version.
@@ -442,6 +491,15 @@ signatures:
         in: "etcd 3.3.27 .. etcd 3.7.1"
       - text: "flag provided but not defined: -{flag:word}"
         kind: os
+      - text: "invalid value {value:quoted} for flag -"
+        kind: plain
+      - text: "invalid boolean value {value:quoted} for -"
+        kind: plain
+      - text: "flag needs an argument: -"
+        kind: plain
+      - text: "TLS key/cert (--cert-file, --key-file) must be provided"
+        kind: any
+        in: "etcd 3.4.23 .. etcd 3.5.30"
       - text: "unrecognized feature gate: {gate:word}"
         kind: plain
         in: "etcd 3.6.14 .. etcd 3.7.1"

@@ -6,6 +6,7 @@ signatures:
   - id: ver-downgrade
     severity: fatal
     rank: 18
+    origin: node
     title: "this version is older than the cluster"
     cause: "etcd {version} is older than the cluster version {cluster_version}"
     meaning: >-
@@ -31,6 +32,7 @@ signatures:
   - id: ver-remote
     severity: fatal
     rank: 19
+    origin: node
     title: "the member versions are too far apart"
     meaning: >-
       The joining binary and the running cluster are more than one minor version apart.
@@ -55,6 +57,7 @@ signatures:
   - id: ver-leader
     severity: warning
     rank: 81
+    origin: other
     title: "the members run different versions"
     meaning: >-
       An upgrade is under way, or one node was upgraded alone.
@@ -77,6 +80,7 @@ signatures:
   - id: v2-content
     severity: fatal
     rank: 18
+    origin: node
     title: "v2 data prevents etcd from starting"
     meaning: >-
       etcd 3.6 does not start while the v2 store has keys or the WAL has v2 requests. `etcdutl
@@ -103,6 +107,7 @@ signatures:
   - id: v2-warn
     severity: warning
     rank: 82
+    origin: other
     title: "the v2 store contains keys"
     meaning: >-
       etcd 3.5 warns that keys of the v2 API remain. etcd 3.6 will not start with them.
@@ -119,6 +124,7 @@ signatures:
   - id: v2-proxy
     severity: fatal
     rank: 18
+    origin: node
     title: "the data directory belongs to a v2 proxy"
     meaning: >-
       The data directory contains a proxy subdirectory. etcd 3.6 removed the v2 proxy.
@@ -135,6 +141,7 @@ signatures:
   - id: v2v3-members
     severity: fatal
     rank: 48
+    origin: other
     title: "the member lists in the v2 and v3 stores differ"
     meaning: >-
       etcd 3.5 keeps its member list in two stores, and they disagree: removed members come back
@@ -158,6 +165,7 @@ signatures:
   - id: schema
     severity: fatal
     rank: 18
+    origin: data
     title: "this etcd version does not support the storage version"
     meaning: >-
       The database was written for another etcd version. The file was restored, or an upgrade or

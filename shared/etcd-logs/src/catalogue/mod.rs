@@ -10,7 +10,7 @@ mod version_range;
 pub(crate) use events::{Event, EventKind};
 pub(crate) use load::Searched;
 pub use load::{Catalogue, CatalogueError, catalogue};
-pub use signature::{Group, OverWhen, Severity, Signature, Text, TextKind};
+pub use signature::{Group, Origin, OverWhen, Severity, Signature, Text, TextKind};
 pub(crate) use version_range::version_numbers;
 pub use version_range::{Project, ProjectVersion, VersionRange};
 

@@ -40,6 +40,20 @@ impl Severity {
     }
 }
 
+/// Where the fault lies, which decides whether a new member on the same node would have it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Origin {
+    /// The member's data, its identity or its bootstrap settings. A replacement renews all of them.
+    Data,
+    /// The node, the etcd binary or the member's other settings. A replacement keeps all of them.
+    Node,
+    /// The connection to another member. Either end can be at fault.
+    Connection,
+    /// A symptom, a problem of the cluster or of a client, or a message that has several causes.
+    Other,
+}
+
 /// The kinds of writer a text comes from, which decides where it is looked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -121,6 +135,8 @@ pub struct Signature {
     pub severity: Severity,
     /// Its place in the order of diagnosis: of several signatures the lowest rank is the cause.
     pub rank: u8,
+    /// Where the fault lies. It has no default, so that every new signature has to state it.
+    pub origin: Origin,
     /// What it is, as a short clause without a full stop.
     pub title: String,
     /// The same with captured values in braces, used where all of them were captured.
