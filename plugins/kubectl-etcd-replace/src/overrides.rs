@@ -16,6 +16,9 @@ pub struct Overrides {
     /// Set the target's data aside although it serves a cluster of its own with newer data
     #[arg(long)]
     pub even_if_more_data: bool,
+    /// Continue although the member fails for a reason that new data does not fix
+    #[arg(long)]
+    pub even_if_would_fail: bool,
     /// Continue although the image's etcd version could not be read
     #[arg(long)]
     pub trust_image_version: bool,
@@ -52,6 +55,7 @@ impl Overrides {
             (self.even_if_healthy, RefusalId::TargetHealthy),
             (self.even_if_paused, RefusalId::ProcessPaused),
             (self.even_if_more_data, RefusalId::MoreDataThanHere),
+            (self.even_if_would_fail, RefusalId::WouldFail),
             (self.trust_image_version, RefusalId::ImageVersionUnknown),
             (self.even_if_not_compared, RefusalId::HashUnknown),
             (self.even_if_unsafe_learner, RefusalId::VoterBesideOne),

@@ -101,6 +101,7 @@ impl ReplacementState {
             },
             removes: self.id_to_remove(),
             is_new_member: self.entry_is_ours(),
+            is_resumed: self.earlier.is_some(),
             has_unlisted_data: is_unlisted,
             also_remove: options.also_remove.clone(),
             no_learner: options.no_learner,

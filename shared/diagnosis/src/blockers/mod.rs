@@ -3,10 +3,15 @@
 //! What blocks the replacement of a member, as far as the observation shows. Health advises a
 //! replacement only if this list is empty. Replace adds only what it finds on the node.
 
+mod cause;
+#[cfg(test)]
+mod cause_tests;
 mod cluster;
 mod procedure;
 pub(crate) mod quorum;
 mod target;
+
+pub use cause::would_fail;
 
 use crate::model::{ListedMember, MemberHealth, MemberId, ProcessState, Refusal, Version};
 use crate::releases::UNSAFE_LEARNERS;
@@ -22,6 +27,8 @@ pub struct Candidate<'a> {
     pub removes: Option<MemberId>,
     /// Whether the target's entry was added by this replacement.
     pub is_new_member: bool,
+    /// Whether the replacement has already begun.
+    pub is_resumed: bool,
     /// Whether the node holds data of this cluster under an id that nobody is known to have removed.
     pub has_unlisted_data: bool,
     /// `--also-remove`: names or ids.
@@ -44,6 +51,7 @@ impl<'a> Candidate<'a> {
                 .filter(|entry| entry.is_started())
                 .map(|entry| entry.id),
             is_new_member: false,
+            is_resumed: false,
             has_unlisted_data: entry.is_none(),
             also_remove: Vec::new(),
             no_learner: false,
@@ -55,12 +63,19 @@ impl<'a> Candidate<'a> {
 
     /// Every blocker, the most fundamental first.
     pub fn blockers(&self) -> Vec<Refusal> {
-        let checks = [quorum::CHECKS, target::CHECKS, cluster::CHECKS].concat();
+        let checks = [
+            quorum::CHECKS,
+            target::CHECKS,
+            cause::CHECKS,
+            cluster::CHECKS,
+        ]
+        .concat();
         checks.iter().filter_map(|check| check(self)).collect()
     }
 
     pub(crate) fn has_target_blocker(&self) -> bool {
-        target::CHECKS.iter().any(|check| check(self).is_some())
+        let mut checks = target::CHECKS.iter().chain(cause::CHECKS);
+        checks.any(|check| check(self).is_some())
     }
 
     pub fn member(&self) -> Option<&MemberView<'a>> {

@@ -83,6 +83,9 @@ refusals! {
     MoreDataThanHere "more-data-than-here" override "--even-if-more-data":
         "the member may hold data that the cluster does not have",
         "The member is not part of the running cluster, and it may have accepted writes that no other member has.";
+    WouldFail "would-fail" override "--even-if-would-fail":
+        "the member fails for a reason that new data does not fix",
+        "The new member gets the same node, address and settings. A changed address, a port in use, missing permissions, a read-only disk, a rejected flag or a missing file would stop it too, after the old member was removed.";
     UnknownSettings "unknown-settings":
         "the member's configuration has no name or peer URL",
         "Both are needed to add the member again.";

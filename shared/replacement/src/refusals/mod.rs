@@ -26,10 +26,12 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     .flatten()
     .collect();
     // If both find the same fault, the node has the more specific message.
-    found.extend(candidate.blockers());
+    let obstacles = &state.node.obstacles;
+    let is_obstacle = |blocker: &Refusal| obstacles.iter().any(|o| o.refusal == blocker.id);
+    found.extend(candidate.blockers().into_iter().filter(|b| !is_obstacle(b)));
     found.sort_by_key(|refusal| refusal.id);
     found.dedup_by_key(|refusal| refusal.id);
-    for obstacle in &state.node.obstacles {
+    for obstacle in obstacles {
         // Some obstacles concern only one step, and no longer matter once it is done.
         let is_past = match obstacle.refusal {
             RefusalId::AsideDir | RefusalId::DataNotCopyable => state.old_data_has_left(),

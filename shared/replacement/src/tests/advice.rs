@@ -15,7 +15,10 @@ use proptest::test_runner::RngSeed;
 use super::made::{incident, options};
 use crate::node_view::RuntimeState;
 use crate::{refusals, target};
-use Fault::{Corrupt, Diverged, Foreign, Healthy, Paused, Stopped, Unreachable, Unstarted};
+use Fault::{
+    Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
+    Unreachable, Unstarted,
+};
 use Role::{Learner, Removed, Voter};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,6 +31,10 @@ enum Fault {
     Paused,
     Unreachable,
     Unstarted,
+    PortTaken,
+    ReadOnly,
+    /// Its data is damaged, and its node has another address.
+    CorruptAndMoved,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -52,6 +59,8 @@ const VERSIONS: &[(&str, bool)] = &[
 ];
 const PANIC: &str =
     "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
+const PORT_TAKEN: &str = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
+const READ_ONLY: &str = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: read-only file system";
 
 /// The running voters and all voters.
 fn votes(members: &[Member]) -> (usize, usize) {
@@ -106,6 +115,10 @@ fn observe(members: &[Member], version: &str) -> Observation {
         let url = build::listed(n).peer_urls.concat();
         process.config.flags.extend([
             ("initial-advertise-peer-urls".to_owned(), url),
+            (
+                "advertise-client-urls".to_owned(),
+                build::listed(n).client_urls.concat(),
+            ),
             ("initial-cluster".to_owned(), peers.join(",")),
         ]);
         process.state = match fault {
@@ -115,6 +128,12 @@ fn observe(members: &[Member], version: &str) -> Observation {
         };
         match fault {
             Corrupt => build::crash_loop(seen, &[PANIC]),
+            PortTaken => build::crash_loop(seen, &[PORT_TAKEN]),
+            ReadOnly => build::crash_loop(seen, &[READ_ONLY]),
+            CorruptAndMoved => {
+                build::crash_loop(seen, &[PANIC]);
+                build::silence(seen, ProbeErrorKind::NoRoute);
+            }
             Stopped | Unstarted => build::silence(seen, ProbeErrorKind::Refused),
             Paused => build::silence(seen, ProbeErrorKind::NoAnswer),
             Unreachable => build::silence(seen, ProbeErrorKind::DialTimeout),
@@ -177,9 +196,10 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
 
 fn member() -> impl Strategy<Value = Member> {
     let rare = select(&[Diverged, Foreign, Stopped, Paused, Unreachable, Unstarted][..]);
+    let incurable = select(&[PortTaken, ReadOnly, CorruptAndMoved][..]);
     (
         prop_oneof![12 => Just(Voter), 1 => Just(Learner), 1 => Just(Removed)],
-        prop_oneof![7 => Just(Healthy), 2 => Just(Corrupt), 2 => rare],
+        prop_oneof![7 => Just(Healthy), 2 => Just(Corrupt), 2 => rare, 1 => incurable],
     )
 }
 

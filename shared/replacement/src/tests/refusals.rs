@@ -523,3 +523,32 @@ fn the_lock_file_of_a_run_without_a_record_is_named_and_another_is_not() {
     state.node.record = Some(RunRecord::default());
     assert!(!remedy(&state).contains(file), "{}", remedy(&state));
 }
+
+/// `resume` and the joins of a recovery still see the old member's log after its removal.
+#[test]
+fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
+    let mut state = incident();
+    let target = &mut state.observation.members[1];
+    target.process = Some(diagnosis::testing::process(2));
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
+    diagnosis::testing::crash_loop(target, &[line]);
+    assert_eq!(ids(&state), [RefusalId::WouldFail]);
+    state.observation.members[1].listed = None;
+    assert_eq!(ids(&state), [RefusalId::WouldFail], "removed by hand");
+    for old_id in [Some(id(2)), None] {
+        let run = "r".to_owned();
+        state.earlier = Some(Earlier { run, old_id });
+        assert_eq!(ids(&state), Vec::<RefusalId>::new());
+    }
+
+    // What the node shows is current, and it takes the place of what the log says.
+    state.earlier = None;
+    state.node.obstacles.push(Obstacle {
+        refusal: RefusalId::WouldFail,
+        sentence: "its key is missing".to_owned(),
+        remedy: "restore it".to_owned(),
+    });
+    let found = check(&state, &options());
+    let sentences: Vec<_> = found.iter().map(|refusal| &refusal.sentence).collect();
+    assert_eq!(sentences, ["its key is missing"]);
+}

@@ -102,6 +102,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+impl ClusterView<'_> {
+    /// The finding that says why the kubelet does not start the member's pod.
+    pub(crate) fn pod_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
+        let process = member.seen.process.as_ref()?;
+        let facts = process.pod.as_ref()?;
+        rejected(self, member, process, facts)
+            .or_else(|| image(member, process))
+            .or_else(|| cannot_start(self, member, process, facts))
+    }
+}
+
 fn rejected(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

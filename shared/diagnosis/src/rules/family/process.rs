@@ -141,6 +141,26 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+impl ClusterView<'_> {
+    /// The finding that says why the runtime could not start the member's process, or has killed it.
+    pub(crate) fn runtime_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
+        let process = member.seen.process.as_ref()?;
+        let has_error = process.kind == ProcessKind::DockerContainer
+            && process.error.as_deref().is_some_and(|e| !e.is_empty());
+        match process.state {
+            ProcessState::Exited | ProcessState::Created if has_error => {
+                let finding = state(self, member, process)?;
+                Some(finding.remedied("Fix the cause of that error."))
+            }
+            // Damaged data can also exhaust the memory.
+            ProcessState::Exited | ProcessState::Restarting if !member.has_lost_its_data() => {
+                out_of_memory(self, member, process)
+            }
+            _ => None,
+        }
+    }
+}
+
 fn state(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The blocker for causes that new data does not fix. A new member gets the node, the address and
+//! the settings of the old one, so it would fail in the same way.
+
+use etcd_logs::{MemberState, Origin, Severity};
+
+use super::{Candidate, Check};
+use crate::model::{
+    Distribution, MemberHealth, ProbeErrorKind, ProcessObservation, ProcessState, Refusal,
+    RefusalId, Via,
+};
+use crate::view::log_reading::signature;
+use crate::view::{ClusterView, MemberView, host};
+
+pub(super) const CHECKS: &[Check] = &[cause];
+
+/// etcd opens its ports before it reads any data, so they are open long before this.
+const LISTENS_WITHIN_SECONDS: i64 = 30;
+
+struct Cause {
+    what: String,
+    remedy: String,
+}
+
+/// The refusal for a member that fails for a reason that new data would not fix. It needs no quorum.
+///
+/// The evidence is the member's most recent run. The caller must not ask after it has changed the
+/// member, because that run may then be outdated.
+pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
+    refusal(view, member, member.process_state())
+}
+
+fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
+    // The old member is gone, so a refusal would protect nothing and its log is outdated.
+    if candidate.is_resumed && candidate.removes.is_none() {
+        return None;
+    }
+    let (view, member) = (&candidate.view, candidate.member()?);
+    let mut refusal = refusal(view, member, candidate.process)?;
+    refusal.remedy += " If its data is also damaged, replace it after that.";
+    // A stopped member keeps its last error in its log until it is started again.
+    let process = member.seen.process.as_ref()?;
+    let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
+    let start = view.commands().start_command(process);
+    refusal.commands.splice(..0, start.filter(|_| is_stopped));
+    Some(refusal)
+}
+
+/// `state` can be more recent than the observation of the process.
+fn refusal(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    state: ProcessState,
+) -> Option<Refusal> {
+    let process = member.seen.process.as_ref()?;
+    if member.health.is_healthy() {
+        return None;
+    }
+    let is_running = state == ProcessState::Running;
+    // A changed address also causes TLS errors, so it is checked before the connections.
+    let Cause { what, remedy } = runtime(view, member)
+        .or_else(|| logged(member, Origin::Node, is_running))
+        .or_else(|| address(view, member, process, is_running))
+        .or_else(|| connection(view, member, is_running))?;
+    let sentence = format!(
+        "member {} fails for a reason that new data does not fix: {what}",
+        member.label()
+    );
+    let remedy = format!("{remedy} Then make sure that the member is started, and check it again.");
+    Some(
+        Refusal::new(RefusalId::WouldFail, sentence, remedy)
+            .with([view.commands().health_command()]),
+    )
+}
+
+/// The kubelet or the container runtime does not start etcd, or kills it.
+fn runtime(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
+    let finding = view
+        .pod_failure(member)
+        .or_else(|| view.runtime_failure(member))?;
+    let reported = finding.evidence.last()?;
+    Some(Cause {
+        what: finding.title,
+        remedy: format!(
+            "The runtime reports \"{}\". {}",
+            reported.text, finding.remedy.text
+        ),
+    })
+}
+
+/// The cause that health reports from the member's log, if it has this origin.
+fn logged(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
+    let log = member.log()?;
+    let found = log.diagnosis.cause.as_ref()?;
+    // A fatal message that the process survived, or an error before it was stopped, is not why it is down.
+    let is_current = log.ended_in(found)
+        || (is_running
+            && log.diagnosis.state != MemberState::Stopped
+            && found.severity != Severity::Fatal);
+    (is_current && signature(found)?.origin == origin).then(|| Cause {
+        what: found.cause.clone(),
+        remedy: format!("Its log says \"{}\". {}", found.last.text, found.remedy),
+    })
+}
+
+/// Connection errors are the member's own only if they keep it from serving while the others work.
+fn connection(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Cause> {
+    let seen = member.seen;
+    let has_served = seen.answered() || member.log()?.diagnosis.state == MemberState::Serving;
+    // An invalid certificate has its own refusal and its own override.
+    let mut handshakes = [&seen.peer_tls, &seen.client_tls].into_iter();
+    let is_invalid = handshakes.any(|tls| tls.value().is_some_and(|tls| tls.verified.is_err()));
+    if has_served || is_invalid || !view.quorum_holds() {
+        return None;
+    }
+    logged(member, Origin::Connection, is_running)
+}
+
+/// The node was reached, but the address that the new member would advertise does not lead to it.
+/// etcd logs no error about this if it listens on 0.0.0.0.
+fn address(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    process: &ProcessObservation,
+    is_running: bool,
+) -> Option<Cause> {
+    // The Kubernetes API keeps the pod of a lost node, and a failed tunnel says nothing about an address.
+    let is_tunnelled = matches!(
+        view.observation.access.via,
+        Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
+    );
+    // The member list keeps the previous client URL until a member that has moved has started.
+    let asked = host(member.endpoint())?;
+    let advertised = process.config.urls("advertise-client-urls");
+    let has_moved = !advertised.is_empty() && advertised.iter().all(|url| host(url) != Some(asked));
+    if process.pod.is_some() || is_tunnelled || has_moved {
+        return None;
+    }
+    let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
+    let peer_port = &member.seen.peer_tls;
+    let peer_port_responds = peer_port.value().is_some()
+        || peer_port
+            .error()
+            .is_some_and(|error| !unreachable.contains(&error.kind));
+    let what = if member.silent_with(&unreachable).is_some() && !peer_port_responds {
+        format!("its node was reached, but its address {asked} does not respond")
+    } else if is_running && listens_elsewhere(view, member, process) {
+        format!("etcd is running, but its address {asked} refuses connections")
+    } else {
+        return None;
+    };
+    let remedy = format!(
+        "Check that the node still has the address {asked}, that etcd listens on it, and that no \
+         firewall blocks it. To keep a new address, put it in the member's URLs and certificates, \
+         and run `etcdctl member update`."
+    );
+    Some(Cause { what, remedy })
+}
+
+/// This is how it looks if another machine has taken over the address.
+fn listens_elsewhere(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    process: &ProcessObservation,
+) -> bool {
+    let has_had_time = process.started_at.is_some_and(|started| {
+        view.now().duration_since(started).as_secs() > LISTENS_WITHIN_SECONDS
+    });
+    let state = member.log().map(|log| log.diagnosis.state);
+    // RKE2 and k3s keep running while their etcd does not.
+    let distribution = view.observation.distribution();
+    has_had_time
+        && state.is_some_and(|state| !matches!(state, MemberState::Crashed | MemberState::Stopped))
+        && !distribution.is_some_and(Distribution::joins_itself)
+        && matches!(member.health, MemberHealth::Unhealthy { .. })
+        && member.silent_with(&[ProbeErrorKind::Refused]).is_some()
+}
