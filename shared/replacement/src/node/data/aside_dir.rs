@@ -227,6 +227,7 @@ mod tests {
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),
+            tls_files: Vec::new(),
             aside: Some(aside.clone()),
         };
         let lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();

@@ -164,6 +164,7 @@ impl Scene {
             data_dir: path("data"),
             wal_dir: Some(path("data/wal")),
             certificates: Vec::new(),
+            tls_files: Vec::new(),
             aside: Some(AsideDir {
                 path: path("there"),
                 on_node: "/mnt/b".to_owned(),

@@ -4,7 +4,7 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::places::Places;
-use super::{aside_dir, beside, certificates, identity, names};
+use super::{aside_dir, beside, certificates, identity, names, tls_files};
 use crate::node::transport::HelperRunner;
 use crate::node::{NodeError, RunRecord};
 use crate::node_view::{DataView, LockHolder, Obstacle};
@@ -22,7 +22,7 @@ pub struct Seen {
     pub obstacles: Vec<Obstacle>,
 }
 
-/// Looks at everything about the data in one run of the helper.
+/// Looks at the data, and at the other files that etcd needs.
 ///
 /// # Errors
 /// The helper could not be run.
@@ -75,6 +75,8 @@ pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, No
         seen.view.aside = Some(judged.0);
         seen.obstacles.extend(judged.1);
     }
+    seen.obstacles
+        .extend(tls_files::missing(runner, &places.tls_files).await?);
     // A lock that cannot be read is still one.
     seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| beside::read_lock(&bytes));
     seen.view.certificates = certificates::found(&lines, places);
@@ -308,6 +310,7 @@ mod tests {
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),
+            tls_files: Vec::new(),
             aside: None,
         };
         let lines = node_helper::parse(concat!(

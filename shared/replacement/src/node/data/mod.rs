@@ -20,6 +20,7 @@ mod look;
 pub mod names;
 mod places;
 mod settings_file;
+mod tls_files;
 mod version;
 
 pub use aside::{remove_aside, set_aside};

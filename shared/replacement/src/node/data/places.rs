@@ -2,6 +2,8 @@
 
 use diagnosis::model::EtcdConfig;
 
+use super::tls_files;
+
 /// The settings that name what etcd shows to others; keys are never read.
 const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
 
@@ -42,6 +44,8 @@ pub struct Places {
     pub wal_dir: Option<String>,
     /// Setting and path of the certificates that etcd shows to others; never a key.
     pub certificates: Vec<(String, String)>,
+    /// The certificates, keys and CA files that must exist. Only paths that the helper can see belong here.
+    pub tls_files: Vec<String>,
     /// The folder of `--aside-dir`.
     pub aside: Option<AsideDir>,
 }
@@ -69,6 +73,7 @@ impl Places {
             data_dir,
             is_nested: false,
             certificates: certificate_paths(config),
+            tls_files: tls_files::required(config),
             aside: None,
         }
     }

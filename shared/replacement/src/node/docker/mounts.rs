@@ -85,17 +85,23 @@ pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mou
 /// Where the folder of `--aside-dir` is mounted in the helper's container.
 pub(crate) const ASIDE: &str = "/.kubectl-etcd-aside";
 
-/// What the helper sees: the data's mounts, those that etcd's certificates lie on, to be read only, and
+/// The mount through which the helper sees a file of the container, if there is one.
+pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) -> Option<&'a Mount> {
+    covering(mounts, path)
+        .filter(|mount| matches!(mount.kind.as_str(), "bind" | "volume"))
+        // Seen there it would look like a part of the data on another file system.
+        .filter(|mount| !mount.is_inside(data_dir))
+}
+
+/// What the helper sees: the data's mounts, those that etcd's TLS files lie on, to be read only, and
 /// the folder of `--aside-dir`.
 /// Always the same, so that one helper container serves every look and every effect.
 pub fn requests(mounts: &[Mount], needed: &[&Mount], places: &Places) -> Vec<Value> {
     let mut seen = needed.to_vec();
     let mut requests: Vec<Value> = needed.iter().map(|mount| mount.request()).collect();
-    for (_, path) in &places.certificates {
-        if let Some(mount) = covering(mounts, path)
-            && matches!(mount.kind.as_str(), "bind" | "volume")
-            // Seen there it would look like a part of the data on another file system.
-            && !mount.is_inside(&places.data_dir)
+    let certificates = places.certificates.iter().map(|(_, path)| path);
+    for path in certificates.chain(&places.tls_files) {
+        if let Some(mount) = for_helper(mounts, path, &places.data_dir)
             && !seen.contains(&mount)
         {
             seen.push(mount);
@@ -228,6 +234,7 @@ mod tests {
             data_dir: "/etcd".to_owned(),
             wal_dir: None,
             certificates: vec![("cert-file".to_owned(), certificate.to_owned())],
+            tls_files: Vec::new(),
             aside: None,
         };
         let all = [

@@ -105,8 +105,11 @@ impl DockerNode {
         self.cache.borrow_mut().lacking = lacking;
         let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut places = Places::of(&config, if folder.is_empty() { "/" } else { folder });
+        let all = mounts::mounts(&inspect);
+        places
+            .tls_files
+            .retain(|path| mounts::for_helper(&all, path, &places.data_dir).is_some());
         places.aside = self.aside_dir.as_ref().map(|folder| {
-            let all = mounts::mounts(&inspect);
             let mount = mounts::covering(&all, &places.data_dir);
             AsideDir {
                 path: mounts::ASIDE.to_owned(),

@@ -12,6 +12,9 @@ use crate::node::data::{AsideDir, Places};
 use crate::node::transport::HelperRunner as _;
 use crate::node_view::Obstacle;
 
+/// systemd can give a service its own files here, such as credentials, and removes them when it stops.
+const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp/"];
+
 /// What a unit runs.
 #[derive(Clone)]
 pub(super) enum Program {
@@ -81,6 +84,7 @@ impl ServiceManager {
                 is_nested: true,
                 wal_dir: None,
                 certificates: Vec::new(),
+                tls_files: Vec::new(),
                 aside: None,
             };
             (config, places, Program::Rancher(server))
@@ -98,6 +102,9 @@ impl ServiceManager {
                 "is not an absolute path",
             )));
         }
+        places
+            .tls_files
+            .retain(|path| !PRIVATE_DIRECTORIES.iter().any(|d| path.starts_with(d)));
         places.move_data_dir(runner.real_path(&places.data_dir).await?);
         if let Some(directory) = &self.aside_dir {
             let path = runner.real_path(directory).await?;

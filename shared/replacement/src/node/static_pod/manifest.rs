@@ -109,18 +109,23 @@ impl Manifest {
             let on_node = self.host_path(path).ok()?;
             Some((setting.clone(), on_node))
         });
+        let tls_files = inside.tls_files.iter();
         let places = Places {
             is_nested: false,
             data_dir,
             wal_dir,
             certificates: certificates.collect(),
+            tls_files: tls_files
+                .filter_map(|path| self.host_path(path).ok())
+                .collect(),
             aside: None,
         };
         let mut folders = vec![places.data_dir.clone()];
         // A log of its own is renamed in the folder above it.
         folders.extend(places.wal_parent());
-        let files = places.certificates.iter();
-        folders.extend(files.filter_map(|(_, path)| Some(path.rsplit_once('/')?.0.to_owned())));
+        let certificates = places.certificates.iter().map(|(_, path)| path);
+        let files = certificates.chain(&places.tls_files);
+        folders.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
         folders.sort();
         folders.dedup();
         Ok(OnNode { places, folders })
@@ -178,7 +183,7 @@ mod tests {
     #[test]
     fn files_are_found_on_the_node_through_the_pods_volumes() {
         let text = "kind: Pod\nmetadata: {name: etcd, namespace: kube-system}\nspec:\n  containers:\n  \
-                    - name: etcd\n    command: [etcd, --name=a, --data-dir=/d/etcd, --wal-dir=/wal, --cert-file=/d/a.crt, --peer-cert-file=/b.crt]\n    \
+                    - name: etcd\n    command: [etcd, --name=a, --data-dir=/d/etcd, --wal-dir=/wal, --cert-file=/d/a.crt, --peer-cert-file=/b.crt, --peer-key-file=/d/b.key]\n    \
                     volumeMounts:\n    - {mountPath: /d, name: data}\n    - {mountPath: /wal, name: wal}\n  \
                     volumes:\n  - {name: data, hostPath: {path: /srv}}\n  - {name: wal, hostPath: {path: /fast/wal}}\n";
         let manifest = Manifest::parse(text).unwrap();
@@ -188,6 +193,7 @@ mod tests {
         // A file of the image is none of the node's.
         let certificate = ("cert-file".to_owned(), "/srv/a.crt".to_owned());
         assert_eq!(on_node.places.certificates, [certificate]);
+        assert_eq!(on_node.places.tls_files, ["/srv/b.key"]);
         assert_eq!(on_node.folders, ["/fast", "/srv", "/srv/etcd"]);
         assert_eq!(manifest.program(), "etcd");
 

@@ -115,6 +115,7 @@ mod tests {
             data_dir: folder.path().display().to_string(),
             wal_dir: None,
             certificates: Vec::new(),
+            tls_files: Vec::new(),
             aside: None,
         };
         let database = folder.path().join("member/snap/db");
