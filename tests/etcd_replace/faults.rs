@@ -7,7 +7,7 @@ use lab::fault::Fault;
 use lab::{Image, LabSpec, Scenarios};
 
 use crate::stand::Stand;
-use crate::{advice, aside_dir, begun_by_hand, cells, refusals};
+use crate::{advice, aside_dir, begun_by_hand, cells, refusals, would_fail};
 
 const TARGET: usize = 1;
 
@@ -56,9 +56,9 @@ faults! {
     force_new_cluster_fired: "force-new-cluster-left", [];
     member_added_never_started: "member-unstarted", [cells::listed_unstarted_absent];
     learner_stuck: "learner-stalled", [refusals::another_member_is_a_learner];
-    port_taken: "bind", [];
-    datadir_not_writable: "perm", [];
-    disk_read_only: "disk-ro", [refusals::a_disk_that_became_read_only];
+    port_taken: "bind", [would_fail::the_reported_cause_is_refused];
+    datadir_not_writable: "perm", [would_fail::the_reported_cause_is_refused];
+    disk_read_only: "disk-ro", [refusals::a_disk_that_became_read_only, would_fail::the_reported_cause_is_refused];
     disk_full: "disk-full", [refusals::a_full_disk, aside_dir::the_data_of_a_full_disk_leaves_it];
     slow_disk: "disk-slow", [];
     nospace_alarm: "alarm-nospace", [];

@@ -31,4 +31,5 @@ mod rehearse;
 mod remake;
 mod stand;
 mod two_clusters;
+mod would_fail;
 mod writer;

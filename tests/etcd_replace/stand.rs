@@ -67,16 +67,20 @@ impl Stand {
         command
     }
 
-    /// Runs etcd-health with access through the sockets and JSON output.
-    pub fn diagnose(&self, words: &[&str]) -> Output {
+    /// etcd-health with just these words.
+    pub fn health(&self, words: &[&str]) -> Command {
         let health = lab::built(
             PLUGIN.as_ref(),
             "kubectl-etcd_health",
             "kubectl-etcd-health",
         );
-        let mut command = self.command_of(&health.unwrap(), words);
+        self.command_of(&health.unwrap(), words)
+    }
+
+    /// Runs etcd-health with access through the sockets and JSON output.
+    pub fn diagnose(&self, words: &[&str]) -> Output {
         Output::of(
-            command
+            self.health(words)
                 .arg("--output=json")
                 .args(self.sockets())
                 .args(PATIENT),
