@@ -28,7 +28,11 @@ struct Cause {
 /// The evidence is the member's most recent run. The caller must not ask after it has changed the
 /// member, because that run may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
-    refusal(view, member, member.process_state())
+    refusal(
+        view,
+        member,
+        member.process_state() == ProcessState::Running,
+    )
 }
 
 fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -37,7 +41,9 @@ fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
         return None;
     }
     let (view, member) = (&candidate.view, candidate.member()?);
-    let mut refusal = refusal(view, member, candidate.process)?;
+    // A run observes the process only once, so that no longer describes it after the run has begun.
+    let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
+    let mut refusal = refusal(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
     // A stopped member keeps its last error in its log until it is started again.
     let process = member.seen.process.as_ref()?;
@@ -47,17 +53,11 @@ fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal)
 }
 
-/// `state` can be more recent than the observation of the process.
-fn refusal(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    state: ProcessState,
-) -> Option<Refusal> {
+fn refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Refusal> {
     let process = member.seen.process.as_ref()?;
     if member.health.is_healthy() {
         return None;
     }
-    let is_running = state == ProcessState::Running;
     // A changed address also causes TLS errors, so it is checked before the connections.
     let Cause { what, remedy } = runtime(view, member)
         .or_else(|| logged(member, Origin::Node, is_running))
