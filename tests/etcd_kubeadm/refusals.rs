@@ -36,6 +36,8 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     let link = manifest.with_file_name("etcd-link.yaml");
     std::os::unix::fs::symlink("/nowhere/etcd.yaml", link).unwrap();
     fs::write(&own, fs::read(&other).unwrap()).unwrap();
+    let (key, moved_key) = (own.with_extension("key"), own.with_extension("moved"));
+    fs::rename(&key, &moved_key).unwrap();
     fs::write(&lock, theirs).unwrap();
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
@@ -48,6 +50,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
             "certificate-address",
             "kubeadm init phase certs etcd-server",
         ),
+        ("would-fail", "server.key\" does not exist"),
         ("another-replace", "jane@desk"),
         ("own-api-server", "the kubelet of node"),
     ] {
@@ -60,6 +63,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     assert_eq!(before, stand.picture(0, 1));
     fs::write(&kubelet, kubelet_text).unwrap();
     fs::write(&own, own_text).unwrap();
+    fs::rename(&moved_key, &key).unwrap();
     fs::remove_file(&lock).unwrap();
 
     // A helper pod is a write, and the alarm of any member forbids all of them.
