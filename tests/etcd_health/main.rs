@@ -9,6 +9,7 @@ mod files;
 mod incident;
 mod journald;
 mod local;
+mod named;
 mod output;
 mod plain;
 mod support;

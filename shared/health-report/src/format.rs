@@ -24,10 +24,17 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
         OutputFormat::Yaml => serde_saphyr::to_string(&to_json(assessment)).unwrap_or_default(),
         OutputFormat::ComponentStatus => component_status_table(assessment, !options.no_headers),
         OutputFormat::ComponentStatusJson => pretty_json(&component_status_list(assessment)),
-        OutputFormat::Name => assessment
-            .members
-            .iter()
-            .map(|member| format!("member/{}\n", member.label))
-            .collect(),
+        OutputFormat::Name => names(assessment),
     }
+}
+
+/// Scripts use these names, so a silent address that matches no listed member is left out.
+fn names(assessment: &Assessment) -> String {
+    let seen = &assessment.observation;
+    let has_list = seen.listed().next().is_some();
+    let members = seen.members.iter();
+    members
+        .filter(|member| !has_list || member.id().is_some() || member.process.is_some())
+        .map(|member| format!("member/{}\n", member.label))
+        .collect()
 }

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::api::etcdctl::PodAsker;
 use super::topology_cache::CacheKeys;
-use super::{Login, Settings, SilentHosts};
+use super::{Login, Named, Settings, SilentHosts};
 use crate::etcd::{Dialer, Endpoint, StreamFactory};
 
 /// A way into etcd, ready to be used: what the sources found.
@@ -54,6 +54,8 @@ pub struct Earlier {
     pub members: Vec<ListedMember>,
     /// Its newest revision then; 0 where that is not known.
     pub revision: i64,
+    /// The endpoints and nodes that the user named.
+    pub named: Named,
 }
 
 impl Access {

@@ -22,6 +22,7 @@ pub(crate) fn assign(
     mut processes: Vec<ProcessObservation>,
     peer_tls: &[PeerTls],
     kubernetes: Option<&KubernetesObservation>,
+    named: &[Endpoint],
 ) -> Vec<MemberObservation> {
     let endpoints = own_endpoints(&list.members);
     let answers = answers_of(list, &endpoints, &mut asked);
@@ -73,8 +74,9 @@ pub(crate) fn assign(
         });
     }
     for answer in asked {
-        // A guessed address where nothing answers says nothing of any member.
-        if answer.header().is_some() || list.members.is_empty() {
+        // A silent address is kept only if the user named it. Others were guessed from flags.
+        let is_unknown = speaks_at(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
+        if answer.header().is_some() || list.members.is_empty() || is_unknown {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
                 label,
@@ -83,6 +85,13 @@ pub(crate) fn assign(
         }
     }
     members
+}
+
+/// Whether this is a client URL of a listed member.
+fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
+    let port = usual_port(&list.members);
+    let mut members = list.members.iter();
+    members.any(|member| speaks_at(&endpoints_of(member, port), endpoint))
 }
 
 /// What each member of the list answered: first those that say themselves who they are, then by
@@ -328,7 +337,7 @@ mod tests {
     }
 
     fn endpoints(asked: Vec<Asked>) -> Vec<Option<String>> {
-        let members = assign(&list(), asked, Vec::new(), &[], None);
+        let members = assign(&list(), asked, Vec::new(), &[], None, &[]);
         members.into_iter().map(|m| m.endpoint).collect()
     }
 
@@ -361,6 +370,21 @@ mod tests {
         ];
         let expected = [1, 2, 3].map(|id| Some(format!("http://etcd-{id}.headless:2379")));
         assert_eq!(endpoints(asked), expected);
+    }
+
+    #[test]
+    fn a_silent_address_is_kept_if_it_was_named_and_is_not_listed() {
+        let at = |url| Endpoint::parse(url, false).unwrap();
+        let (balancer, other) = ("http://balancer:2379", "http://other:2379");
+        let mut asked = vec![answer(balancer, 2)];
+        asked.extend([1, 2, 3].map(|id| answer(&format!("http://etcd-{id}.headless:2379"), id)));
+        asked.extend([SERVICE, other, "http://guessed:2379"].map(|url| Asked::not_asked(at(url))));
+        let named = [balancer, SERVICE, other].map(at);
+        let members = assign(&list(), asked, Vec::new(), &[], None, &named);
+        let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
+        assert_eq!(labels, ["etcd-1", "etcd-2", "etcd-3", "other:2379"]);
+        let notes = super::super::named::silent_listed_urls(&named[1..], &members);
+        assert!(matches!(&notes[..], [note] if note.starts_with(SERVICE)));
     }
 
     #[test]
@@ -409,7 +433,7 @@ mod tests {
     fn members_with_one_name_have_labels_of_their_own() {
         let mut list = list();
         list.members[1].name = "etcd-1".to_owned();
-        let members = assign(&list, Vec::new(), Vec::new(), &[], None);
+        let members = assign(&list, Vec::new(), Vec::new(), &[], None, &[]);
         let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
         assert_eq!(labels, ["etcd-1@1", "etcd-1@2", "etcd-3"]);
     }

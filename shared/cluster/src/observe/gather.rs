@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{
-    ClusterId, HashKv, KubernetesObservation, ListedMember, OBSERVATION_SCHEMA, Observation, Probe,
-    ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
+    ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
+    Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
 };
 use jiff::Timestamp;
 use net::TlsMaterial;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::owners::peer_endpoints;
 use super::second_look::{self, Doubt};
-use super::{Asked, Asker, Reached, SampleCache, neighbours, reference_list};
+use super::{Asked, Asker, Reached, SampleCache, named, neighbours, reference_list};
 use crate::access::{Access, Arrival, endpoints_of};
 use crate::etcd::Endpoint;
 
@@ -87,9 +87,9 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let mut report = access.report.clone();
     let seeds = access.seeds.clone();
     // Who names endpoints says which cluster is meant.
-    let named = match report.via {
+    let meant = match report.via {
         Via::Endpoints => seeds.clone(),
-        _ => Vec::new(),
+        _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
     gathering.run(seeds, access).await;
@@ -97,7 +97,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
 
     let (processes, asked) = (&mut gathering.processes, &mut gathering.asked);
     if !settings.with_neighbours {
-        let apart = neighbours::set_apart(&named, &expected.members, processes, asked);
+        let apart = neighbours::set_apart(&meant, &expected.members, processes, asked);
         gathering.notes.extend(apart);
     }
     let mut list =
@@ -115,13 +115,32 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let hash_revision = list.cluster_id.and_then(|id| hash_revisions.get(&id));
     let hash_revision = hash_revision.copied();
     let hashes = std::mem::take(&mut gathering.hashes);
+    let silent: Vec<Endpoint> = gathering
+        .asked
+        .iter()
+        .filter(|asked| asked.header().is_none())
+        .map(|asked| asked.endpoint.clone())
+        .filter(|endpoint| expected.named.endpoints.contains(endpoint))
+        .collect();
     let mut members = assign(
         &list,
         gathering.asked,
         gathering.processes,
         &gathering.peers,
         gathering.kubernetes.as_ref(),
+        &expected.named.endpoints,
     );
+    let notes = named::silent_listed_urls(&silent, &members);
+    gathering.notes.extend(notes);
+    // Without an answer there is no list to compare a node with, and the notes report its failure.
+    if members.iter().any(MemberObservation::answered) {
+        members.extend(named::unmatched_nodes(
+            &expected.named.nodes,
+            &members,
+            &gathering.without_process,
+            report.distribution,
+        ));
+    }
     for member in &mut members {
         let hash = hashes
             .iter()
@@ -137,7 +156,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         }
     }
     report.notes = gathering.notes;
-    report.without_process = gathering.without_process;
+    let failures = gathering.without_process.into_iter();
+    report.without_process = failures.map(|(_, note)| note).collect();
     Ok(Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
@@ -186,7 +206,8 @@ struct Gathering {
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
-    without_process: Vec<String>,
+    /// The places that showed no process, each with its note.
+    without_process: Vec<(String, String)>,
 }
 
 impl Gathering {
@@ -385,7 +406,7 @@ impl Gathering {
                     format!("{place}: {message}")
                 };
                 self.notes.push(note.clone());
-                self.without_process.push(note);
+                self.without_process.push((place, note));
             }
         }
     }

@@ -6,6 +6,7 @@ mod ask;
 mod assign;
 mod gather;
 mod health_page;
+mod named;
 mod neighbours;
 mod owners;
 mod patient_read;

@@ -42,9 +42,15 @@ pub(crate) fn set_apart(
     for addresses in of_processes.chain(of_answers).chain(of_known) {
         join(&mut clusters, addresses);
     }
+    // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
+    let answers = asked
+        .iter()
+        .filter(|answer| named.contains(&answer.endpoint));
+    let answers: Vec<Addresses> = answers.map(Addresses::of_answer).collect();
     let is_named = |cluster: &Addresses| {
         let mut named = named.iter().map(address);
         named.any(|address| cluster.clients.contains(&address))
+            || answers.iter().any(|answer| cluster.shares(answer))
     };
     let best = clusters.iter().map(Addresses::port).min();
     let (meant, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {

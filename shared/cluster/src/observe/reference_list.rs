@@ -339,6 +339,7 @@ mod tests {
             let earlier = Earlier {
                 members: members.to_vec(),
                 revision,
+                ..Earlier::default()
             };
             let asked = [answer];
             estrangement(&choose(&asked, &[], members), &asked, &earlier)

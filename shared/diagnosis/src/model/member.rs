@@ -60,13 +60,14 @@ pub struct ResponseHeader {
 /// Everything seen of one member (or of a process that says it is one).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MemberObservation {
-    /// Its entry in the reference member list; `None` for a process that no list names.
+    /// Its entry in the reference member list. `None` for a process, an endpoint or a named node
+    /// that matches no entry.
     pub listed: Option<ListedMember>,
     /// Name to show: member name, else node or container name.
     pub label: String,
     /// The client endpoint that was asked.
     pub endpoint: Option<String>,
-    /// The member's status call.
+    /// The member's status call. For a named node without a process, the reason why none was seen.
     pub status: Probe<Status>,
     /// A linearizable read (for a learner: not asked).
     pub linearizable_read: Probe<ReadProbe>,

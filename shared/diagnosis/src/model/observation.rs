@@ -94,7 +94,8 @@ pub struct Observation {
     pub cluster_id: Option<ClusterId>,
     /// Where the reference member list comes from.
     pub list_source: ListSource,
-    /// The members: every entry of the list, and every process that no list names.
+    /// Every entry of the member list, followed by the processes, endpoints and named nodes that
+    /// match no entry.
     pub members: Vec<MemberObservation>,
     /// The revision at which HashKV was asked of all.
     pub hash_revision: Option<i64>,

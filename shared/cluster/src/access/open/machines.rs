@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::{KnownNodes, LOGIN, Opener, Processes};
 use crate::access::found::{Access, Arrival};
+use crate::access::named::{NamedNode, uses_endpoints};
 use crate::access::nodes::{DiscoveredNode, names_in};
 use crate::access::settings::{Origin, Settings};
 use crate::access::source::endpoints;
@@ -109,6 +110,10 @@ impl Opener {
         let (mut hosts, mut distribution) = (Vec::new(), None);
         for visit in visits {
             let place = visit.destination.to_string();
+            if visit.is_named {
+                let (place, names) = (place.clone(), visit.node.names.clone());
+                self.named.nodes.push(NamedNode { place, names });
+            }
             if let Err(error) = visit.node.machine {
                 arrivals.push(Arrival::Missing { place, error });
             } else if let Some(found) = visit.survey {
@@ -130,8 +135,12 @@ impl Opener {
                 );
             }
         }
-        if settings.endpoints_origin == Origin::Flag && !hosts.is_empty() {
-            seeds = endpoints::seeds(&settings)?;
+        if uses_endpoints(&settings, Via::Ssh) && !hosts.is_empty() {
+            self.named.endpoints = endpoints::seeds(&settings)?;
+            if settings.endpoints_origin == Origin::Flag {
+                seeds.clear();
+            }
+            seeds.splice(..0, self.named.endpoints.iter().cloned());
         }
         if seeds.is_empty() {
             return Err(no_node_error(arrivals));

@@ -19,7 +19,7 @@ use super::disposable::Loopback;
 use super::environment::Environment;
 use super::found::{Access, Arrival, Earlier};
 use super::kube_task::{DiscoveredNodes, KubeTask, Kubernetes, missing, ready};
-
+use super::named::{Named, unused_note};
 use super::settings::{follows_context, overridden};
 use super::source::docker::{self, FirstLook};
 use super::source::machine::Search;
@@ -124,13 +124,15 @@ pub async fn open(settings: Settings) -> Result<Access, ShownError> {
     } else {
         None
     };
+    let notes = notes.into_iter().chain(unused_note(&settings, via));
     let opener = Opener {
+        notes: notes.collect(),
+        named: Named::default(),
         settings,
         tls,
         via,
         context,
         kube,
-        notes: notes.into_iter().collect(),
         silent: SilentHosts::default(),
     };
     match via {
@@ -151,6 +153,7 @@ struct Opener {
     context: Option<CurrentContext>,
     kube: Option<KubeTask>,
     notes: Vec<String>,
+    named: Named,
     /// Tells the engines' side which nodes are not worth waiting for.
     silent: SilentHosts,
 }
@@ -195,6 +198,7 @@ impl Opener {
             _ => "the --endpoints flag".to_owned(),
         };
         let tls = self.tls.clone();
+        self.named.endpoints.clone_from(&seeds);
         let (looks, _) = mpsc::unbounded_channel();
         // Engines that were named beside the endpoints add what they say of the containers.
         let processes = self.engines(&looks, &[], &seeds)?;
@@ -422,7 +426,7 @@ impl Opener {
 
     /// Starts asking the engines that were named, if any, for the cluster at these endpoints.
     fn engines(
-        &self,
+        &mut self,
         looks: &mpsc::UnboundedSender<FirstLook>,
         nodes: &[(String, String)],
         asked: &[Endpoint],
@@ -434,6 +438,8 @@ impl Opener {
         if targets.is_empty() {
             return Ok(None);
         }
+        let named = targets.iter().filter_map(docker::EngineTarget::named);
+        self.named.nodes.extend(named);
         let (sender, receiver) = mpsc::unbounded_channel();
         docker::spawn(targets, &self.asking(asked), looks, &sender);
         Ok(Some(receiver))
@@ -475,10 +481,11 @@ impl Opener {
             Some(topology) if seeds.is_empty() => topology.endpoints(),
             _ => seeds,
         };
-        let expected = cached.map(|topology| Earlier {
-            members: topology.members,
-            revision: topology.revision,
-        });
+        let expected = Earlier {
+            revision: cached.as_ref().map_or(0, |topology| topology.revision),
+            members: cached.map(|topology| topology.members).unwrap_or_default(),
+            named: self.named,
+        };
         let processes = processes.unwrap_or_else(|| mpsc::unbounded_channel().1);
         Ok(Access {
             report: AccessReport {
@@ -499,7 +506,7 @@ impl Opener {
             login: self.settings.login.clone(),
             processes,
             kubernetes,
-            expected: expected.unwrap_or_default(),
+            expected,
             silent: self.silent,
             settings: self.settings,
         })

@@ -21,6 +21,7 @@ use crate::access::container::{
     client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
 };
 use crate::access::found::Arrival;
+use crate::access::named::NamedNode;
 use crate::access::one_cluster::of_one_cluster;
 use crate::access::silent_hosts::SilentHosts;
 use crate::etcd::Endpoint;
@@ -42,6 +43,19 @@ pub struct EngineTarget {
     pub node: Option<String>,
     /// The engine.
     pub engine: Engine,
+    /// Whether the user named this engine, as opposed to a pattern or an ssh destination.
+    pub(crate) is_named: bool,
+}
+
+impl EngineTarget {
+    pub(crate) fn named(&self) -> Option<NamedNode> {
+        let place = self.engine.host().to_owned();
+        let url = url::Url::parse(&place).ok();
+        let host = url.as_ref().and_then(url::Url::host_str);
+        let host = host.map(|host| host.trim_matches(['[', ']']).to_owned());
+        let names = self.node.clone().into_iter().chain(host).collect();
+        self.is_named.then_some(NamedNode { place, names })
+    }
 }
 
 /// What the first look at a container tells, before its log is read.
@@ -62,7 +76,7 @@ pub fn targets(
     connecting: Duration,
     deadline: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
-    let mut wanted: Vec<(Option<String>, EngineOptions)> = Vec::new();
+    let mut wanted: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
     for host in hosts {
         if host.is_pattern() {
             for (node, address) in nodes {
@@ -73,6 +87,7 @@ pub fn targets(
                         host: Some(url),
                         ..Default::default()
                     },
+                    false,
                 ));
             }
         } else {
@@ -80,7 +95,7 @@ pub fn targets(
                 host: Some(host.url.clone()),
                 ..Default::default()
             };
-            wanted.push((host.node.clone(), options));
+            wanted.push((host.node.clone(), options, true));
         }
     }
     if let Some(name) = context {
@@ -90,11 +105,12 @@ pub fn targets(
                 context: Some(name.to_owned()),
                 ..Default::default()
             },
+            true,
         ));
     }
     let environment = Environment::from_process();
     let mut targets = Vec::new();
-    for (node, options) in wanted {
+    for (node, options, is_named) in wanted {
         // DOCKER_HOST and DOCKER_CONTEXT must not bend what was asked for by name.
         let environment = Environment {
             docker_host: None,
@@ -104,7 +120,11 @@ pub fn targets(
         let resolved = resolve(&options, &environment)?;
         let engine = Engine::connecting_within(&resolved.endpoint, connecting)?;
         let engine = engine.with_deadline(deadline);
-        targets.push(EngineTarget { node, engine });
+        targets.push(EngineTarget {
+            node,
+            engine,
+            is_named,
+        });
     }
     Ok(targets)
 }

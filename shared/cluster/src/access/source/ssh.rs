@@ -33,6 +33,8 @@ pub struct NodeVisit {
     pub node: DiscoveredNode,
     /// `None` if the node was not reached.
     pub survey: Option<Survey>,
+    /// Whether the user named this destination, as opposed to a pattern or the member list.
+    pub is_named: bool,
     host_name: String,
 }
 
@@ -94,7 +96,9 @@ impl SshDiscovery<'_> {
             None => log_in(&destination, &self.settings.helper, self.connect_timeout).await,
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
+        let mut given = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
         let mut visit = NodeVisit {
+            is_named: given.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
             destination,
             node: DiscoveredNode {
                 machine: machine.clone(),

@@ -183,9 +183,8 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
     let strangers: Vec<_> = view
         .members
         .iter()
-        .filter(|m| m.listed().is_none())
+        .filter(|m| is_another_cluster(view, m))
         .filter_map(|m| m.seen.header().map(|h| (m, h)))
-        .filter(|(m, h)| h.cluster_id != cluster || has_own_quorum(view, m))
         .collect();
     let (_, first) = strangers.first()?;
     let cause = if first.cluster_id == cluster {
@@ -211,6 +210,14 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
             ),
         )
     }))
+}
+
+/// Whether it is not listed and answers as part of another cluster.
+pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let cluster = member.seen.header().map(|header| header.cluster_id);
+    member.listed().is_none()
+        && cluster.is_some()
+        && (cluster != view.observation.cluster_id || has_own_quorum(view, member))
 }
 
 /// Whether it has a quorum of its own, by a list that names none of the members. One that was added or

@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use base::human::counted;
 
 use crate::model::{
-    Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Severity, Subject,
+    Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Probe, ProbeErrorKind,
+    ProcessState, Severity, Subject,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{group_by, host, list_text};
+use crate::view::{group_by, host, labels, list_text};
+
+use super::{identity, process};
 
 /// The member list.
 pub(crate) const FAMILY: Family = Family {
@@ -23,6 +26,7 @@ pub(crate) const FAMILY: Family = Family {
         SINGLE,
         NO_NODE,
         NO_MEMBER,
+        NOT_LISTED,
     ],
     check,
 };
@@ -136,6 +140,23 @@ pub(crate) const NO_MEMBER: Rule = Rule {
              the node again or correct its role.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
+const NOT_LISTED: Rule = Rule {
+    id: "address-not-listed",
+    title: "an endpoint or node matches no entry in the member list",
+    severity: Severity::Warning,
+    rank: rank::SYMPTOM,
+    condition: "an endpoint or node that you named, or one on which etcd was found, matches no \
+                listed member; the severity is degraded if it accepts connections without \
+                responding, or if there are at least as many of them as voting members",
+    authority: "kubectl-etcd",
+    meaning: "The address may be outdated. It may also belong to a member that has your data, if \
+              the cluster that answers was started with empty data directories.",
+    remedy: "Keep its data, and do not replace it or join it to this cluster yet. Check that the \
+             cluster that answers has your data. `kubectl etcd-health db DIRECTORY` shows the \
+             revision and keys in a data directory. If the address is outdated, remove it from \
+             your flags or settings.",
+    reference: "docs/guides/access.md",
+};
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     unstarted(view, findings);
@@ -143,6 +164,80 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(lists_differ(view));
     findings.extend(number_of_voters(view));
     nodes(view, findings);
+    not_listed(view, findings);
+}
+
+fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    if view.answering_cluster().is_none() {
+        return;
+    }
+    let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
+    let may_be_majority = unmatched.clone().count() >= view.quorum.voters;
+    for member in unmatched {
+        // A restarted member behaves like this for as long as it has no quorum.
+        let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
+        let hangs = member.silent_with(&hangs).is_some();
+        let known = match (member.seen.answered(), &member.seen.process) {
+            (true, _) => "it answers with this cluster's id, but as a member that is not listed",
+            _ if hangs => {
+                "it accepts connections but does not respond, as a restarted member without a \
+                 quorum does, so its cluster and its data are unknown"
+            }
+            (_, Some(_)) => "etcd is installed there but does not answer, so its data is unknown",
+            _ => "no etcd answered there, so it is unknown whether it is a member that has data",
+        };
+        let aliases = possible_aliases(view, member);
+        let mut finding = NOT_LISTED.finding(member.subject(), known);
+        if !aliases.is_empty() {
+            finding.cause += &format!("; it may be another address of {aliases}");
+        } else if hangs || may_be_majority {
+            finding = finding.rated(Severity::Degraded);
+        }
+        if let Some(revision) = member.revision() {
+            finding = finding.shown_by(member.endpoint(), format!("revision {revision}"));
+        } else if let Some(error) = member.api_error() {
+            finding = finding.shown_by(member.endpoint(), &error.message);
+        } else if let Probe::Skipped { reason } = &member.seen.status {
+            finding = finding.shown_by("access", reason);
+        }
+        if let Some(seen) = &member.seen.process {
+            finding = finding.shown_by(process::source(seen), &seen.state_text);
+        }
+        let mut list = labels(view.listed().map(|(_, listed)| listed));
+        list.extend(view.revision().map(|at| format!(" (revision {at})")));
+        findings.push(finding.shown_by("member list", list));
+    }
+}
+
+/// Whether it matches no entry in the list and no other rule reports that.
+fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let ended_by_removal = || {
+        let log = member.log().filter(|_| member.was_removed());
+        log.is_some_and(|log| log.diagnosis.cause.iter().any(|cause| log.ended_in(cause)))
+    };
+    if member.listed().is_some() || identity::is_another_cluster(view, member) || ended_by_removal()
+    {
+        return false;
+    }
+    member.seen.process.as_ref().is_none_or(|process| {
+        // A backup job or an earlier container can lie beside a member, without a URL of its own.
+        let mut listed = view.listed().filter_map(|(_, m)| m.seen.process.as_ref());
+        let is_leftover =
+            member.seen.endpoint.is_none() && listed.any(|other| other.seen_on == process.seen_on);
+        process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
+    })
+}
+
+/// The listed members that a silent address could lead to, because they were not reached either.
+fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
+    if member.seen.answered() || member.seen.process.is_some() {
+        return String::new();
+    }
+    let listed = view.listed().map(|(_, listed)| listed);
+    labels(listed.filter(|listed| match member.seen.endpoint {
+        Some(_) => !listed.seen.answered(),
+        None => listed.seen.process.is_none(),
+    }))
 }
 
 fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {

@@ -2,7 +2,8 @@
 
 use crate::model::{
     KubernetesObservation, ListedMember, MemberObservation, NodeCondition, NodeObservation,
-    Observation, Probe, ProbeErrorKind, Severity, Subject,
+    Observation, Probe, ProbeErrorKind, ProcessObservation, ProcessState, Severity, Subject,
+    Verdict,
 };
 use crate::rules::assess;
 use crate::testing::*;
@@ -272,4 +273,81 @@ fn an_api_server_that_is_down_is_an_echo_of_a_lost_quorum() {
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "quorum-lost");
     assert!(finding.echoes.iter().any(|id| *id == "api-server-down"));
+}
+
+/// A cluster of `size` members, and something at the address of member 9 that it does not list.
+fn with_unlisted(size: usize, change: impl Fn(&mut MemberObservation)) -> Observation {
+    let mut observation = cluster(size);
+    let mut unlisted = MemberObservation {
+        listed: None,
+        process: None,
+        label: "10.0.0.9:2379".to_owned(),
+        ..member(9, &[listed(1), listed(9)])
+    };
+    change(&mut unlisted);
+    observation.members.push(unlisted);
+    observation
+}
+
+#[test]
+fn an_address_that_matches_no_member_is_never_healthy() {
+    use ProbeErrorKind::{DialTimeout, Dns, HandshakeTimeout, NoAnswer, Refused, UnknownCa};
+    let check = |size, change: &dyn Fn(&mut MemberObservation), verdict| {
+        let report = assess(with_unlisted(size, change));
+        assert_eq!(report.verdict, verdict, "{:#?}", report.findings);
+        let top = &report.findings[0];
+        assert_eq!(top.id, "address-not-listed");
+        assert_eq!(top.subject.to_string(), "member 10.0.0.9:2379");
+        assert!(report.findings.iter().all(|f| f.remedy.commands.is_empty()));
+    };
+    for kind in [Refused, DialTimeout, Dns, UnknownCa] {
+        check(1, &|m| silence(m, kind), Verdict::Degraded);
+        check(3, &|m| silence(m, kind), Verdict::Warning);
+    }
+    for kind in [NoAnswer, HandshakeTimeout] {
+        check(3, &|m| silence(m, kind), Verdict::Degraded);
+    }
+    check(3, &isolate, Verdict::Warning);
+    let unreachable_node = |node: &mut MemberObservation| {
+        *node = MemberObservation {
+            label: node.label.clone(),
+            ..MemberObservation::default()
+        };
+    };
+    check(1, &unreachable_node, Verdict::Degraded);
+    let stopped = |node: &mut MemberObservation| {
+        silence(node, Refused);
+        node.process = Some(ProcessObservation {
+            state: ProcessState::Exited,
+            config: Default::default(),
+            ..process(9)
+        });
+    };
+    check(3, &stopped, Verdict::Warning);
+}
+
+#[test]
+fn a_silent_address_may_belong_to_a_member_that_is_down() {
+    let mut observation = with_unlisted(3, |m| silence(m, ProbeErrorKind::NoAnswer));
+    silence(at(&mut observation, 2), ProbeErrorKind::NoAnswer);
+    let report = assess(observation);
+    assert_eq!(ids(&report), ["member-no-answer", "address-not-listed"]);
+    let finding = &report.findings[1];
+    assert_eq!(finding.severity, Severity::Warning);
+    assert!(finding.cause.ends_with("another address of etcd-n2"));
+}
+
+#[test]
+fn a_stopped_container_beside_a_member_is_not_reported() {
+    let observation = with_unlisted(3, |leftover| {
+        *leftover = MemberObservation {
+            process: Some(ProcessObservation {
+                state: ProcessState::Exited,
+                config: Default::default(),
+                ..process(1)
+            }),
+            ..MemberObservation::default()
+        };
+    });
+    assert_eq!(assess(observation).verdict, Verdict::Healthy);
 }

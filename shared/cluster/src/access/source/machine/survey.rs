@@ -48,6 +48,7 @@ pub async fn survey(
     );
     let target = engine.map(|engine| EngineTarget {
         node: None,
+        is_named: false,
         engine: engine.with_deadline(call_timeout),
     });
     let ((looks, mut first_looks), (sender, mut arrivals)) =
