@@ -7,6 +7,7 @@ use lab::Style::{K3s, Rke2};
 use crate::operator::{Operator, health_binary, power_cut_steps};
 
 const REFUSED: i32 = 3;
+const BLOCKS_RESET: &str = "`--cluster-reset` fails on this node";
 const EXPERIMENTAL: &str = "is experimental. It was tested against stand-ins only.";
 
 #[test]
@@ -30,11 +31,25 @@ fn k3s_servers_rejoin_their_cluster() {
     );
     edit_unit("s| --server https://n1:6443||");
     operator.assert_repairs(0, || {
-        operator.replace(&advice, 0, &[EXPERIMENTAL, "99-kubectl-etcd.yaml"])
+        operator.replace(
+            &advice,
+            0,
+            &[EXPERIMENTAL, "99-kubectl-etcd.yaml", BLOCKS_RESET],
+        )
     });
-    operator.shell(
-        0,
-        "grep ^server: /etc/rancher/k3s/config.yaml.d/99-kubectl-etcd.yaml",
+    let file = operator.shell(0, "cat /etc/rancher/k3s/config.yaml.d/99-kubectl-etcd.yaml");
+    assert!(
+        file.contains("\nserver:") && file.contains(BLOCKS_RESET),
+        "{file}"
+    );
+    let reset = operator
+        .lab
+        .shell(0, "/usr/local/bin/k3s server --cluster-reset >&2");
+    assert!(
+        reset
+            .unwrap_err()
+            .to_string()
+            .contains("while server URL is set")
     );
 
     // A removed member with a tombstone. Its next start would create a new cluster.
@@ -66,7 +81,16 @@ fn k3s_servers_rejoin_their_cluster() {
             .map_err(|error| error.to_string())
     })
     .unwrap();
+    // Rancher's own restore needs its first node to stay without a `server` setting.
+    operator.shell(
+        0,
+        "cd /etc/rancher/k3s; mkdir config.yaml.d; mv config.yaml config.yaml.d/50-rancher.yaml",
+    );
     operator.assert_repairs(0, || operator.replace("node n1 --ssh n1 --yes", 0, &[]));
+    assert_eq!(
+        operator.shell(0, "ls /etc/rancher/k3s/config.yaml.d"),
+        "50-rancher.yaml\n"
+    );
     operator.shell(0, &format!("test -f {data}.before-*/tombstone"));
 
     let confirmations = operator.shell(0, &format!("printf ' --confirm %s' {data}.before-*"));

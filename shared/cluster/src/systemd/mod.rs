@@ -5,6 +5,7 @@
 mod command;
 mod etcd_service;
 mod rancher;
+mod rancher_reset;
 mod syntax;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
@@ -13,5 +14,6 @@ mod unit;
 
 pub use etcd_service::EtcdService;
 pub use rancher::{RancherServer, Source};
+pub use rancher_reset::ResetCommand;
 pub(crate) use syntax::environment_file;
 pub use unit::{GUARD_DROP_IN, Unit, UnitError};

@@ -10,6 +10,7 @@ use diagnosis::model::{Distribution, EtcdConfig};
 use serde_json::Value;
 
 use super::command::{Command, file_name};
+use super::rancher_reset::is_credential;
 use super::syntax::variable;
 use super::{Unit, UnitError};
 use crate::access::parse_config_file;
@@ -25,6 +26,9 @@ const VARIABLES: [(&str, &str); 7] = [
     ("cluster-reset", "CLUSTER_RESET"),
     ("datastore-endpoint", "DATASTORE_ENDPOINT"),
 ];
+
+/// The configuration file that Rancher writes on the nodes that it provisions.
+const RANCHER_CONFIG: &str = "50-rancher.yaml";
 
 /// Where a setting is made. A greater source overrides a lesser one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +54,13 @@ pub struct RancherServer {
     pub distribution: Distribution,
     /// `config.yaml.d`.
     pub drop_in_directory: String,
-    settings: Vec<(String, String, Source)>,
+    /// Whether Rancher provisioned the node, and therefore owns its configuration.
+    pub is_provisioned_by_rancher: bool,
+    /// The program in the unit's `ExecStart=`. Empty if the server has no unit.
+    pub binary: String,
+    /// The unit's `K3S_*` or `RKE2_*` variables, as `NAME=value`.
+    pub(super) variables: Vec<String>,
+    pub(super) settings: Vec<(String, String, Source)>,
 }
 
 impl RancherServer {
@@ -71,22 +81,22 @@ impl RancherServer {
                     format!("does not run `{program} server`"),
                 ));
             }
+            server.binary = words.first().cloned().unwrap_or_default();
+            let prefix = format!("{}_", program.to_uppercase());
+            let own = environment.iter().filter(|pair| pair.starts_with(&prefix));
+            server.variables = own.cloned().collect();
             for (key, name) in VARIABLES {
-                if let Some(value) =
-                    variable(&environment, &format!("{}_{name}", program.to_uppercase()))
-                {
+                if let Some(value) = variable(&environment, &format!("{prefix}{name}")) {
                     server.set(key, value, Source::Environment);
                 }
             }
             let mut words = words.iter().map(String::as_str).peekable();
             while let Some(flag) = words.find(|word| word.starts_with('-')) {
                 let (key, value) = flag.split_once('=').unwrap_or_else(|| {
-                    (
-                        flag,
-                        words
-                            .next_if(|next| flag.ends_with("-arg") || !next.starts_with('-'))
-                            .unwrap_or("true"),
-                    )
+                    // These values can begin with a dash, and a token must never be read as a flag.
+                    let has_value = flag.ends_with("-arg") || is_credential(flag);
+                    let value = words.next_if(|next| has_value || !next.starts_with('-'));
+                    (flag, value.unwrap_or("true"))
                 });
                 server.set(key.trim_start_matches('-'), value, Source::Flag);
             }
@@ -100,6 +110,7 @@ impl RancherServer {
             &server.drop_in_directory,
             machine.list(&server.drop_in_directory).await,
         )?;
+        server.is_provisioned_by_rancher = names.iter().any(|name| name == RANCHER_CONFIG);
         names.retain(|name| {
             [".yaml", ".yml"]
                 .iter()
@@ -136,6 +147,9 @@ impl RancherServer {
         Self {
             distribution,
             drop_in_directory: String::new(),
+            is_provisioned_by_rancher: false,
+            binary: String::new(),
+            variables: Vec::new(),
             settings: Vec::new(),
         }
     }
@@ -181,6 +195,19 @@ impl RancherServer {
             Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),
             None => format!("/var/lib/rancher/{}/{relative}", self.program()),
         }
+    }
+
+    /// The port on which servers accept a join.
+    pub fn join_port(&self) -> u16 {
+        if self.distribution == Distribution::Rke2 {
+            return 9345;
+        }
+        let configured = self
+            .get("supervisor-port")
+            .or(self.get("https-listen-port"));
+        configured
+            .and_then(|port| port.parse().ok())
+            .unwrap_or(6443)
     }
 
     /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,

@@ -156,3 +156,20 @@ async fn an_invalid_configuration_file_is_not_quoted() {
         "/etc/rancher/rke2/config.yaml is not a valid YAML mapping"
     );
 }
+
+#[tokio::test]
+async fn the_reset_command_has_the_settings_of_the_unit_without_credentials() {
+    let command = "/bin/k3s server --cluster-init -s https://old:6443 -t -hunter2 -d /data \
+                   --agent-token=hunter2 --secrets-encryption --etcd-s3-secret-key hunter2 \
+                   --etcd-s3-proxy http://me:hunter2@proxy --etcd-arg --quota-backend-bytes=1";
+    let environment = "K3S_TOKEN=hunter2\nK3S_URL=https://old:6443\nK3S_NODE_NAME=a\nOTHER=hunter2";
+    let (machine, unit, _root) = node(command, command, &[("env", environment)]);
+    let server = RancherServer::load(&machine, Distribution::K3s, Some(&unit)).await;
+    let reset = server.unwrap().reset_command();
+    assert_eq!(
+        reset.words.join(" "),
+        "env K3S_NODE_NAME=a /bin/k3s server --cluster-reset --server= --cluster-init=true \
+         --data-dir=/data --secrets-encryption=true --etcd-arg=--quota-backend-bytes=1"
+    );
+    assert_eq!(reset.omitted, ["--etcd-s3-secret-key", "--etcd-s3-proxy"]);
+}

@@ -2,7 +2,8 @@
 """A STAND-IN for `k3s server` and `rke2 server`, selected by the name it is run under.
 
 It runs a real etcd and decides from the files on disk whether to restart, join or create a
-cluster. It has no Kubernetes, kubelet or container runtime, and it compares no certificates.
+cluster. It also implements --cluster-reset, without a snapshot to restore.
+It has no Kubernetes, kubelet or container runtime, and it compares no certificates.
 """
 import ctypes, fcntl, glob, http.server, json, os, secrets, signal, socket, subprocess
 import sys, threading, time, urllib.request
@@ -23,14 +24,14 @@ def read_settings():
     for key, variable in [("server", "URL"), ("token", "TOKEN"), ("data-dir", "DATA_DIR")]:
         found[key] = os.environ.get(f"{PROGRAM.upper()}_{variable}")
     main = f"/etc/rancher/{PROGRAM}/config.yaml"
-    for path in [main, *sorted(glob.glob(f"{main}.d/*.yaml"))]:
+    for path in [*glob.glob(main), *sorted(glob.glob(f"{main}.d/*.yaml"))]:
         for line in Path(path).read_text().splitlines():
             key, _, value = line.partition(":")
             found[key] = value.strip().strip('"')
     words = iter(sys.argv[2:])
     for word in words:
         key, equals, value = word.lstrip("-").partition("=")
-        found[key] = value if equals else next(words)
+        found[key] = value if equals else "true" if key in ("cluster-init", "cluster-reset") else next(words)
     return found
 
 
@@ -38,6 +39,8 @@ SETTINGS = read_settings()
 ROOT = Path(SETTINGS["data-dir"] or f"/var/lib/rancher/{PROGRAM}")
 DATA, TLS, TOKEN = ROOT / "server/db/etcd", ROOT / "server/tls/etcd", ROOT / "server/token"
 MANIFEST = ROOT / "agent/pod-manifests/etcd.yaml"
+POD_GROUP = Path("/sys/fs/cgroup/kubepods")
+RESET_FLAG = ROOT / "server/db/reset-flag"
 CLIENT, PEER = (f"https://{SETTINGS['node-ip']}:{port}" for port in (2379, 2380))
 
 
@@ -76,16 +79,16 @@ def join(name, token):
     return [f"{m['name']}={m['peerURLs'][0]}" for m in others]
 
 
-def configure():
+def configure(reset=False):
     if (DATA / "tombstone").exists():
         # Without `server`, this leads to a new cluster, as in releases up to January 2026.
         DATA.rename(f"{DATA}-backup-{int(time.time())}")
     initialized = (DATA / "member/wal").exists()
-    if PROGRAM == "k3s" and not (initialized or SETTINGS["server"] or SETTINGS.get("cluster-init")):
+    if PROGRAM == "k3s" and not (initialized or reset or SETTINGS["server"] or SETTINGS.get("cluster-init")):
         (DATA.parent / "state.db").touch()
         fatal("k3s would now run an empty cluster on SQLite")
     DATA.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if not (DATA / "name").exists():
+    if reset or not (DATA / "name").exists():
         (DATA / "name").write_text(f"{HOST}-{secrets.token_hex(4)}")
     name = (DATA / "name").read_text()
     token = Path(SETTINGS["token-file"]).read_text() if "token-file" in SETTINGS else SETTINGS["token"]
@@ -93,8 +96,10 @@ def configure():
               "listen-client-urls": f"https://127.0.0.1:2379,{CLIENT}",
               "listen-peer-urls": f"https://127.0.0.1:2380,{PEER}",
               "heartbeat-interval": 250, "election-timeout": 2500}
+    if reset:
+        config["force-new-cluster"] = True
     # A restart writes no initial-* settings.
-    if not initialized:
+    if reset or not initialized:
         others = join(name, token) if SETTINGS["server"] else []
         config |= {"initial-advertise-peer-urls": PEER,
                    "initial-cluster": ",".join([*others, f"{name}={PEER}"]),
@@ -128,13 +133,13 @@ def run_pod():
     """RKE2: etcd has its own cgroup and a pod log, and it outlives the service."""
     lock = os.open("/run/etcd-pod.lock", os.O_CREAT)
     fcntl.flock(lock, fcntl.LOCK_EX)
-    logs, group = Path(f"/var/log/pods/kube-system_etcd-{HOST}_0123abcd/etcd"), Path("/sys/fs/cgroup/kubepods")
+    logs = Path(f"/var/log/pods/kube-system_etcd-{HOST}_0123abcd/etcd")
     logs.mkdir(parents=True, exist_ok=True)
-    group.mkdir(exist_ok=True)
+    POD_GROUP.mkdir(exist_ok=True)
     if (shim := os.fork()) == 0:
         os.closerange(3, lock)
         os.closerange(lock + 1, 256)
-        (group / "cgroup.procs").write_text("0")
+        (POD_GROUP / "cgroup.procs").write_text("0")
         with open(logs / f"{len(os.listdir(logs))}.log", "w", buffering=1) as log:
             for line in start_etcd("etcd", None).stderr:
                 log.write(time.strftime("%Y-%m-%dT%H:%M:%S.000000000Z stderr F ", time.gmtime()) + line)
@@ -157,6 +162,34 @@ def manage_learners():
                 etcdctl("member", "remove" if stalled else "promote", f"{member['ID']:x}")
 
 
+def reset_cluster():
+    """Makes this server the only member, under a new name, and exits."""
+    if SETTINGS["server"]:
+        fatal("cannot perform cluster-reset while server URL is set")
+    if RESET_FLAG.exists():
+        fatal("cluster-reset was successfully performed")
+    # RKE2 first ends the etcd pod that outlived the service.
+    if POD_GROUP.exists():
+        for pid in (POD_GROUP / "cgroup.procs").read_text().split():
+            os.kill(int(pid), signal.SIGKILL)
+    MANIFEST.unlink(missing_ok=True)
+    configure(reset=True)
+    RESET_FLAG.touch()
+    etcd = start_etcd(f"{PROGRAM} server", None)
+    threading.Thread(target=etcd.stderr.read).start()
+    while not etcdctl("get", "health"):
+        if etcd.poll() is not None:
+            fatal("etcd stopped")
+        time.sleep(0.5)
+    etcd.terminate()
+    etcd.wait()
+    print("Managed etcd cluster membership has been reset")
+    sys.exit(0)
+
+
+if SETTINGS.get("cluster-reset"):
+    reset_cluster()
+RESET_FLAG.unlink(missing_ok=True)
 if MANIFEST.exists() and not (DATA / "config").exists():
     fatal("the kubelet would now start the previous etcd pod")
 configure()

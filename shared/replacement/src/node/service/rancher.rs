@@ -21,6 +21,8 @@ use crate::node_view::Obstacle;
 
 /// Supplies a missing `server`. It stays, or the next loss of data would create a new cluster.
 pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
+const BLOCKS_RESET: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
+                            the cluster or restore a snapshot here, add `--server=` to that command.";
 pub(super) const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,8 +43,7 @@ impl ServiceManager {
             ),
             remedy,
         };
-        let [permanent, temporary] = [PERMANENT_CONFIG, JOIN_CONFIG]
-            .map(|name| format!("{}/{name}", server.drop_in_directory));
+        let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
         let mut text = String::new();
         if !self
             .is_healthy_peer(server.get("server").unwrap_or_default())
@@ -50,7 +51,7 @@ impl ServiceManager {
         {
             let url = self.find_peer(server).await.ok_or_else(|| {
                 obstacle(
-                    format!("no healthy server accepts connections from it on port {}", port(server)),
+                    format!("no healthy server accepts connections from it on port {}", server.join_port()),
                     format!("Check that {} is running on the other servers, and that no firewall blocks that port.", self.control.name),
                 )
             })?;
@@ -89,11 +90,12 @@ impl ServiceManager {
                 text += &format!("token-file: {}\n", json!(file));
             }
         }
-        let is_missing = server.setting("server").is_none_or(|(value, source)| {
-            value.is_empty() && *source < Source::File(permanent.clone())
-        });
-        Ok((!text.is_empty())
-            .then(|| NewFile::new(if is_missing { permanent } else { temporary }, &text)))
+        Ok(
+            (!text.is_empty()).then(|| match needs_permanent_config(server) {
+                true => NewFile::new(permanent_path(server), &format!("# {BLOCKS_RESET}\n{text}")),
+                false => NewFile::new(temporary, &text),
+            }),
+        )
     }
 
     async fn find_peer(&self, server: &RancherServer) -> Option<String> {
@@ -101,7 +103,7 @@ impl ServiceManager {
             let url = Endpoint {
                 tls: true,
                 host: host.clone(),
-                port: port(server),
+                port: server.join_port(),
             }
             .to_string();
             if self.is_healthy_peer(&url).await {
@@ -186,19 +188,33 @@ impl ServiceManager {
     }
 }
 
-pub(super) fn kept_manifest(server: &RancherServer, stamp: &str) -> String {
-    data::names::aside(&server.path("agent/etcd.yaml"), stamp)
+fn permanent_path(server: &RancherServer) -> String {
+    format!("{}/{PERMANENT_CONFIG}", server.drop_in_directory)
 }
 
-/// The port on which servers accept a join.
-fn port(server: &RancherServer) -> u16 {
-    if server.distribution == Distribution::Rke2 {
-        return 9345;
-    }
-    let configured = server
-        .get("supervisor-port")
-        .or(server.get("https-listen-port"));
-    configured
-        .and_then(|port| port.parse().ok())
-        .unwrap_or(6443)
+/// Rancher leaves `server` out on the node on which it restores a snapshot, and that restore fails
+/// if another file sets it. Its nodes therefore get only the temporary file.
+fn needs_permanent_config(server: &RancherServer) -> bool {
+    !server.is_provisioned_by_rancher
+        && server.setting("server").is_none_or(|(value, source)| {
+            value.is_empty() && *source < Source::File(permanent_path(server))
+        })
+}
+
+/// What the plan says about the file that stays, if the node has it or will get it.
+pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
+    let path = permanent_path(server);
+    let source = server.setting("server").map(|(_, source)| source);
+    let has_it = source == Some(&Source::File(path.clone()));
+    (has_it || needs_permanent_config(server)).then(|| {
+        format!(
+            "This node gets its `server` setting from {path}, which stays after the replacement. \
+             Without it, the node would create a new, empty cluster if it lost its data. \
+             {BLOCKS_RESET}"
+        )
+    })
+}
+
+pub(super) fn kept_manifest(server: &RancherServer, stamp: &str) -> String {
+    data::names::aside(&server.path("agent/etcd.yaml"), stamp)
 }

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The command that resets an RKE2 or k3s cluster to one member, in a form that can be printed.
+
+use super::{RancherServer, Source};
+
+/// The words to run as root, and what was left out of them.
+pub struct ResetCommand {
+    pub words: Vec<String>,
+    /// The flags and variables that can hold a credential. The join tokens are not listed, because
+    /// the reset reads the token from the data directory.
+    pub omitted: Vec<String>,
+}
+
+impl RancherServer {
+    /// The reset runs outside the unit, so it needs the unit's flags and variables. They can set the
+    /// data directory and the node's address.
+    pub fn reset_command(&self) -> ResetCommand {
+        let mut omitted = Vec::new();
+        let mut printable = |name: &str, value: &str| {
+            let is_secret = is_credential(name) || holds_credential(name, value);
+            if is_secret && !is_join_token(name) {
+                omitted.push(name.to_owned());
+            }
+            (!is_secret).then(|| format!("{name}={value}"))
+        };
+        let mut words: Vec<String> = self
+            .variables
+            .iter()
+            .filter_map(|pair| pair.split_once('='))
+            .filter(|(name, _)| setting_name(name) != "url")
+            .filter_map(|(name, value)| printable(name, value))
+            .collect();
+        if !words.is_empty() {
+            words.insert(0, "env".to_owned());
+        }
+        // The reset fails while `server` is set. An empty flag overrides the configuration files.
+        words.extend([&self.binary, "server", "--cluster-reset", "--server="].map(str::to_owned));
+        let flags = self.settings.iter();
+        let flags = flags.filter(|(key, _, source)| *source == Source::Flag && key != "server");
+        words.extend(flags.filter_map(|(key, value, _)| printable(&format!("--{key}"), value)));
+        ResetCommand { words, omitted }
+    }
+}
+
+/// `agent-token` for both `--agent-token` and `K3S_AGENT_TOKEN`.
+fn setting_name(name: &str) -> String {
+    let name = name.trim_start_matches('-');
+    let name = name.trim_start_matches("K3S_").trim_start_matches("RKE2_");
+    name.to_lowercase().replace('_', "-")
+}
+
+fn is_join_token(name: &str) -> bool {
+    matches!(setting_name(name).as_str(), "t" | "token" | "agent-token")
+}
+
+/// Whether the value of this flag or variable is always secret.
+pub(super) fn is_credential(name: &str) -> bool {
+    let endings = ["token", "secret", "password", "-key", "vpn-auth"];
+    is_join_token(name) || endings.iter().any(|end| setting_name(name).ends_with(end))
+}
+
+/// Whether the value has a URL with a user, or passes a possible secret on to another component.
+fn holds_credential(name: &str, value: &str) -> bool {
+    let words = ["token", "secret", "password"];
+    value.contains('@')
+        || name.ends_with("-arg") && words.iter().any(|word| value.to_lowercase().contains(word))
+}
