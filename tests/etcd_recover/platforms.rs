@@ -10,7 +10,7 @@ use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, until};
 use crate::operator::{NO_LOSS, Operator, etcdutl, step};
 use crate::outage::{missing, start_writers};
 
-fn operator(lab: &ServiceLab) -> Operator {
+pub fn operator(lab: &ServiceLab) -> Operator {
     let ssh = lab.search_path().split(':').next().unwrap().into();
     Operator::new(vec![format!("--ssh=ubuntu@{}", lab.node(0).address)], ssh)
 }
@@ -56,29 +56,6 @@ pub fn systemd() {
             ""
         );
     }
-}
-
-/// The lab's k3s is a stand-in that runs a real etcd.
-pub fn k3s_gets_its_own_command() {
-    let lab = ServiceLab::up("recover-k3s", &[Style::K3s; 3]).unwrap();
-    for node in [0, 1] {
-        lab.corrupt(node).unwrap();
-    }
-    let user = operator(&lab);
-    let output = user.expect(&["recover", "--yes"], 3, "k3s server --cluster-reset");
-    let intact = output
-        .stdout
-        .lines()
-        .find(|line| line.ends_with("intact"))
-        .unwrap();
-    let name = intact.split(' ').next().unwrap();
-    assert!(
-        name.starts_with(&lab.node(2).name)
-            && output
-                .stderr
-                .contains(&format!("{name} is the most advanced"))
-    );
-    assert_eq!(user.run_directory(), None);
 }
 
 pub fn kubeadm() {

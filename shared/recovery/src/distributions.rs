@@ -2,8 +2,11 @@
 
 //! Distributions that would undo a recovery from outside, and their own procedures.
 
+mod rancher;
+
 use diagnosis::model::{Distribution, Observation, Refusal, RefusalId};
 use diagnosis::recovery::Evidence;
+pub(crate) use rancher::Server;
 
 pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
     observation.distribution().and_then(procedure).is_some()
@@ -11,26 +14,13 @@ pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
 
 /// What to do, and the commands to run on the chosen member's node.
 fn procedure(distribution: Distribution) -> Option<(String, Vec<String>)> {
-    let reset = |program: &str, unit: &str| {
-        (
-            format!(
-                "stop {unit} on every server and reset the cluster on that member's node. Then, on one other server at a time, rename /var/lib/rancher/{program}/server/db and start {unit}"
-            ),
-            vec![
-                format!("sudo systemctl stop {unit}"),
-                format!("sudo {program} server --cluster-reset"),
-                format!("sudo systemctl start {unit}"),
-            ],
-        )
-    };
     let single = |text: &str, command: &str| (text.to_owned(), vec![command.to_owned()]);
     Some(match distribution {
         Distribution::Kubeadm
         | Distribution::Kubespray
         | Distribution::Rke1
         | Distribution::Etcdadm => return None,
-        Distribution::Rke2 => reset("rke2", "rke2-server"),
-        Distribution::K3s => reset("k3s", "k3s"),
+        Distribution::Rke2 | Distribution::K3s => ("follow these steps".to_owned(), Vec::new()),
         Distribution::OpenShift => single(
             "shut down the other control-plane nodes and restore the quorum on that member's node",
             "sudo -E /usr/local/bin/quorum-restore.sh",
@@ -55,7 +45,11 @@ fn procedure(distribution: Distribution) -> Option<(String, Vec<String>)> {
 }
 
 /// Names the best member for the distribution's own procedure, which needs intact files.
-pub(crate) fn refusal(observation: &Observation, evidence: &Evidence) -> Option<Refusal> {
+pub(crate) fn refusal<'a>(
+    observation: &Observation,
+    evidence: &Evidence,
+    servers: impl IntoIterator<Item = &'a Server>,
+) -> Option<Refusal> {
     let distribution = observation.distribution()?;
     let (steps, commands) = procedure(distribution)?;
     let sentence = format!(
@@ -63,15 +57,33 @@ pub(crate) fn refusal(observation: &Observation, evidence: &Evidence) -> Option<
         distribution.name()
     );
     let refusal = |remedy: String| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
-    let choice = match evidence.best_intact_member() {
+    let servers: Vec<&Server> = servers.into_iter().collect();
+    if servers
+        .iter()
+        .any(|server| server.is_provisioned_by_rancher())
+    {
+        return Some(refusal(rancher::RESTORE_IN_RANCHER.to_owned()));
+    }
+    let best = evidence.best_intact_member();
+    let choice = match best {
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
-            return Some(refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned()));
+            let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
+            if distribution.joins_itself() {
+                refusal.steps = rancher::general_steps(distribution, " --cluster-reset-restore-path=SNAPSHOT");
+            }
+            return Some(refusal);
         }
         None => "find the member with the highest term and then index, by running this command with `--ssh` or `kubectl etcd-health db` on each data directory".to_owned(),
     };
     let remedy = format!(
         "{choice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
     );
-    Some(refusal(remedy).with(commands))
+    let mut refusal = refusal(remedy).with(commands);
+    if distribution.joins_itself() {
+        refusal.steps = best
+            .and_then(|best| rancher::steps(&best.name, &evidence.candidates, &servers))
+            .unwrap_or_else(|| rancher::general_steps(distribution, ""));
+    }
+    Some(refusal)
 }
