@@ -32,6 +32,8 @@ pub(crate) struct Member {
     pub absence: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,
+    /// Its RKE2 or k3s settings, from which that distribution's procedure is written.
+    pub server: Option<distributions::Server>,
 }
 
 pub(crate) struct Node {
@@ -118,6 +120,9 @@ impl Member {
             .map(|error| error.message().to_owned());
         let machine = machine.ok().flatten();
         if distributions::has_own_procedure(opening.observation) {
+            if let Some(node) = &discovered {
+                self.server = distributions::Server::read(node, opening.target, stamp).await;
+            }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
                 Workspace::new(machine, false, Places::of(&installation.config, "/"), stamp)

@@ -217,7 +217,8 @@ impl Recovery {
             });
             return refuse(refusal.with(commands));
         }
-        if let Some(refusal) = distributions::refusal(&self.observation, evidence) {
+        let servers = self.members.iter().flat_map(|member| &member.server);
+        if let Some(refusal) = distributions::refusal(&self.observation, evidence, servers) {
             return refuse(refusal);
         }
         if self.members.iter().all(|member| member.node.is_none()) {
