@@ -227,7 +227,8 @@ impl Recovery {
             let command = format!("recover --dry-run --source {name}");
             return refuse(Refusal { remedy, ..refusal }.with([self.options.command(&command)]));
         }
-        if let Some(refusal) = distributions::refusal(&self.observation, evidence) {
+        let servers = self.members.iter().flat_map(|member| &member.server);
+        if let Some(refusal) = distributions::refusal(&self.observation, evidence, servers) {
             return refuse(refusal);
         }
         if self.members.iter().all(|member| member.node.is_none()) {
