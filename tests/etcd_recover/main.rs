@@ -11,6 +11,7 @@ mod crashes;
 mod operator;
 mod outage;
 mod platforms;
+mod rancher;
 mod scenarios;
 
 use lab::Scenarios;
@@ -30,7 +31,8 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("ssh", false, scenarios::over_ssh),
     ("rehearsal", false, scenarios::rehearsal),
     ("systemd", false, platforms::systemd),
-    ("k3s", false, platforms::k3s_gets_its_own_command),
+    ("k3s", false, rancher::k3s),
+    ("rke2", false, rancher::rke2),
     ("kubeadm", false, platforms::kubeadm),
     ("undo-swap", false, crashes::rollback_after_the_swap),
     ("kills", false, crashes::killed_at_every_step),

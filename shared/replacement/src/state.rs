@@ -88,7 +88,9 @@ impl ReplacementState {
     /// The same with what the node, the journal and the options add.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         let is_unlisted = self.node.data.identity.is_some_and(|identity| {
-            Some(identity.cluster) == self.observation.cluster_id
+            // A member that was wiped and started alone usually gets another cluster id.
+            let is_new_here = self.earlier.is_none() && self.entry().is_none();
+            (Some(identity.cluster) == self.observation.cluster_id || is_new_here)
                 && self.view().member(identity.member).is_none()
                 && self.earlier.as_ref().and_then(|run| run.old_id) != Some(identity.member)
         });

@@ -485,7 +485,7 @@ fn a_process_that_no_list_names() {
     assert_eq!(top(observation.clone()), "process-not-a-member");
     let stray = observation.members.last_mut().unwrap();
     stray.process.as_mut().unwrap().state = ProcessState::Exited;
-    assert_eq!(findings(observation), []);
+    assert_eq!(top(observation), "address-not-listed");
 }
 
 #[test]

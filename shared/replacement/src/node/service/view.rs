@@ -4,11 +4,11 @@
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
-use cluster::systemd::{Source, UnitError};
+use cluster::systemd::UnitError;
 use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
 
-use super::rancher::PERMANENT_CONFIG;
+use super::rancher::permanent_config_note;
 use super::service_type::{Program, Service, ServiceManager};
 use super::{checks, drop_ins};
 use crate::node::runtime::{restarted_lately, runtime, runtime_text};
@@ -96,16 +96,7 @@ impl ServiceManager {
             "Replacing a member on {} is experimental. It was tested against stand-ins only.",
             server.distribution.name()
         ));
-        let permanent = format!("{}/{PERMANENT_CONFIG}", server.drop_in_directory);
-        if server
-            .setting("server")
-            .is_none_or(|(_, source)| *source == Source::File(permanent.clone()))
-        {
-            view.notes.push(format!(
-                "This node gets its `server` setting from {permanent}, which stays after the replacement. \
-                 Without it, the node would create a new, empty cluster if it lost its data."
-            ));
-        }
+        view.notes.extend(permanent_config_note(server));
         // The generated configuration describes the previous start, not the next one.
         view.settings.flags.remove("initial-cluster-state");
         if service.is_set_to_join() {
