@@ -41,6 +41,17 @@ fn kubespray_debian_and_kubeasz_members_are_replaced() {
     }
     let advice = operator.advice();
     uncertain_units_are_refused(&operator, 1, &advice);
+    operator.shell(1, "cd /etc/etcd/pki; mv member-key.pem away");
+    operator.replace(
+        &advice,
+        REFUSED,
+        &["would-fail", "member-key.pem\" does not exist"],
+    );
+    operator.shell(
+        1,
+        "cd /etc/etcd/pki; mv away member-key.pem; systemctl restart etcd || true",
+    );
+    let advice = operator.advice();
     operator.assert_repairs(1, || operator.replace(&advice, 0, &[]));
     let owners = operator.shell(
         1,

@@ -131,7 +131,12 @@ impl Recovery {
         if member.workspace.is_some() {
             problems.extend(file_problems(files));
         }
+        let is_forced = view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
+        if is_forced {
+            problems.push("its next start would remove all other members, because of --force-new-cluster".to_owned());
+        }
         let verdict = files.report.as_ref().map(|report| report.verdict);
+        let is_sound = verdict.is_some_and(|verdict| verdict <= Verdict::Warning);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls: member.record.target.peer_urls.clone(),
@@ -151,8 +156,7 @@ impl Recovery {
             log: log_facts(member),
             database: files.database().and_then(database_facts),
             // A copy of a database that etcd is writing to looks damaged, but shows that it works.
-            can_start: verdict.is_some_and(|verdict| verdict <= Verdict::Warning)
-                || (files.is_changing && is_running),
+            can_start: (is_sound || (files.is_changing && is_running)) && (is_running || !is_forced),
             problems,
         }
     }

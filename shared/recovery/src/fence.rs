@@ -4,7 +4,8 @@
 
 use cluster::etcd::Endpoint;
 use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
-use diagnosis::recovery::has_quorum;
+use diagnosis::recovery::{Evidence, has_quorum};
+use diagnosis::view::ClusterView;
 use futures_util::future::join_all;
 use replacement::steps::StepFailure;
 
@@ -21,14 +22,28 @@ enum Response {
 }
 
 impl Recovery {
-    pub(crate) fn check_quorum_is_lost(&self) -> Result<(), StepFailure> {
-        if !has_quorum(&self.observation) {
+    /// A quorum is no reason to refuse if it may have formed without the cluster's data. Until the
+    /// files are read, the observation has to suggest that. Then `evidence` has to show it.
+    pub(crate) fn check_quorum_is_lost(
+        &self,
+        evidence: Option<&Evidence>,
+    ) -> Result<(), StepFailure> {
+        let may_be_split = match evidence {
+            Some(evidence) => evidence.is_split(),
+            None => ClusterView::new(&self.observation).may_have_started_over(),
+        };
+        if !has_quorum(&self.observation) || may_be_split {
             return Ok(());
         }
         let refusal = Refusal::new(
             RefusalId::HasQuorum,
-            "the cluster still has a quorum",
-            "see what `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
+            match evidence {
+                Some(_) => {
+                    "the cluster has a quorum, and the files that were read show no other history"
+                }
+                None => "the cluster still has a quorum",
+            },
+            "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
         refuse(refusal.with([self.options.health_command()]))
     }

@@ -5,10 +5,12 @@
 use base::error::ShownError;
 use base::human::human_bytes;
 use base::shell::quote;
+use diagnosis::blockers::would_fail;
 use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
     BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
 };
+use diagnosis::view::ClusterView;
 use replacement::node::LOCK_FILE;
 use replacement::steps::StepFailure;
 use serde::Serialize;
@@ -59,7 +61,7 @@ impl Recovery {
 
     pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), StepFailure> {
         self.check_snapshot().await?;
-        self.check_quorum_is_lost()?;
+        self.check_quorum_is_lost(None)?;
         self.read_members().await?;
         if self.journal.is_none() {
             self.check_destroyed(&self.record.choices.destroyed)?;
@@ -70,6 +72,11 @@ impl Recovery {
             .candidates
             .iter()
             .find_map(|member| member.cluster_id);
+        self.check_locks()?;
+        self.check_quorum_is_lost(Some(&evidence))?;
+        self.check_members_can_start()?;
+        // Starting intact members needs none of the things that a recovery needs from the nodes.
+        self.check_is_needed(&evidence)?;
         self.check_nodes()?;
         // The flags that these refusals suggest must not be offered while the cluster is running.
         let source = match self.choose(&evidence) {
@@ -149,6 +156,58 @@ impl Recovery {
         }
     }
 
+    fn check_locks(&self) -> Result<(), StepFailure> {
+        let others = self
+            .nodes()
+            .filter(|(_, n)| !n.is_locked_by(&self.holder.run));
+        let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
+        let Some((node, lock)) = locks.next() else {
+            return Ok(());
+        };
+        let refusal = Refusal::new(
+            RefusalId::AnotherReplace,
+            format!(
+                "{} is locked by run {}, which {} started at {}",
+                node.view.place, lock.run, lock.who, lock.since
+            ),
+            format!(
+                "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
+            ),
+        );
+        refuse(refusal.with([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
+    }
+
+    /// A member gets its old node and settings back, so it must not be failing because of them.
+    fn check_members_can_start(&self) -> Result<(), StepFailure> {
+        let view = ClusterView::new(&self.observation);
+        let cause = |member: &Member| {
+            let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
+            let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
+            let on_node = on_node.map(|o| Refusal::new(o.refusal, &o.sentence, &o.remedy));
+            // Once this run has stopped a member, its log no longer shows why it is down.
+            let seen = view.member_of(&member.record.target);
+            on_node.or_else(|| would_fail(&view, seen.filter(|_| self.journal.is_none())?))
+        };
+        let members = self.members.iter().filter(|member| rejoins(member));
+        let refusals: Vec<_> = members.filter_map(cause).collect();
+        match refusals.is_empty() || self.options.overrides(RefusalId::WouldFail) {
+            true => Ok(()),
+            false => Err(StepFailure::Refused(refusals)),
+        }
+    }
+
+    /// Refuses with the commands that start the intact members, if those are enough for a quorum.
+    fn check_is_needed(&self, evidence: &Evidence) -> Result<(), StepFailure> {
+        let blocker = evidence.blocker(self.record.choices.accept_data_loss);
+        let Some(refusal) = blocker.filter(|refusal| refusal.id == RefusalId::MembersIntact) else {
+            return Ok(());
+        };
+        let members = self.members.iter().zip(&evidence.candidates);
+        let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
+        let processes = stopped.filter_map(|(member, _)| member.process.as_ref());
+        refuse(refusal.with(processes.filter_map(|p| start_command(&self.observation, p))))
+    }
+
     fn check_nodes(&self) -> Result<(), StepFailure> {
         let mut refusals: Vec<_> = self
             .members
@@ -161,28 +220,10 @@ impl Recovery {
             .filter_map(|member| member.node.as_ref())
         {
             let (view, place) = (&node.view, &node.view.place);
-            if let Some(lock) = view
-                .lock
-                .as_ref()
-                .filter(|_| !node.is_locked_by(&self.holder.run))
-            {
-                let refusal = Refusal::new(
-                    RefusalId::AnotherReplace,
-                    format!(
-                        "{place} is locked by run {}, which {} started at {}",
-                        lock.run, lock.who, lock.since
-                    ),
-                    format!(
-                        "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
-                    ),
-                );
-                return refuse(
-                    refusal.with([format!("kubectl etcd-replace resume {}", quote(&lock.run))]),
-                );
-            }
             let obstacles = view
                 .obstacles
                 .iter()
+                .filter(|obstacle| obstacle.refusal != RefusalId::WouldFail)
                 .filter(|obstacle| !self.options.overrides(obstacle.refusal));
             refusals.extend(obstacles.map(|obstacle| {
                 Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy)
@@ -204,26 +245,11 @@ impl Recovery {
 
     /// The source, unless the members' files give a reason to refuse.
     pub(crate) fn choose(&mut self, evidence: &Evidence) -> Result<Source, StepFailure> {
+        self.check_is_needed(evidence)?;
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
-        if let Some(refusal) = blocker
-            .clone()
-            .filter(|refusal| refusal.id == RefusalId::MembersIntact)
-        {
-            let stopped = self
-                .members
-                .iter()
-                .zip(&evidence.candidates)
-                .filter(|(_, candidate)| {
-                    candidate.is_intact && candidate.presence == Presence::Down
-                });
-            let commands = stopped.filter_map(|(member, _)| {
-                start_command(&self.observation, member.process.as_ref()?)
-            });
-            return refuse(refusal.with(commands));
-        }
         if let Some((refusal, member)) = blocker.clone().zip(evidence.suggested_source()) {
             let name = quote(&member.name);
-            let remedy = format!("{}. {name} has the most data", refusal.remedy);
+            let remedy = format!("{}. {name} appears to have the most data", refusal.remedy);
             let command = format!("recover --dry-run --source {name}");
             return refuse(Refusal { remedy, ..refusal }.with([self.options.command(&command)]));
         }

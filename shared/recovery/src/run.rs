@@ -144,9 +144,10 @@ impl Recovery {
     async fn stop(&mut self) -> Result<(), StepFailure> {
         // The quorum may have returned while the user was reading the plan.
         self.observation = self.cluster.observe_members(false).await?;
-        self.check_quorum_is_lost()?;
+        let evidence = self.evidence()?;
+        self.check_quorum_is_lost(Some(&evidence))?;
         self.check_unreached_are_silent().await?;
-        for (position, candidate) in self.evidence()?.candidates.iter().enumerate() {
+        for (position, candidate) in evidence.candidates.iter().enumerate() {
             // A running member can still serve a database that was deleted under it.
             let member = &self.members[position];
             if candidate.live.is_some()

@@ -41,7 +41,7 @@ impl ClusterView<'_> {
     }
 
     /// A recovery needs the nodes themselves, because the API server is down without a quorum.
-    fn recover_command(&self) -> String {
+    pub(crate) fn recover_command(&self) -> String {
         let command = "kubectl etcd-replace recover --dry-run";
         let mut flags = self.observation.access.flags.iter();
         match self.observation.access.via {
@@ -82,14 +82,22 @@ impl ClusterView<'_> {
                 m.silent_with(&[ProbeErrorKind::ClientCertificate])
                     .is_none()
             });
+        // A paused member still has its data in memory. Any other may have been wiped.
+        let stopped = down
+            .clone()
+            .filter(|m| m.process_state() != ProcessState::Paused);
+        let needs_check = stopped.count() > 0;
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
                 .to_owned(),
-            names => format!(
-                "Bring back {names} with the existing data. The quorum returns when a majority of the \
-                 members is running."
+            names if needs_check => format!(
+                "The quorum returns when a majority of the members runs with the existing data. \
+                 Check the files of {names} before you start anything, because members without \
+                 their data can outvote the one that has it. The dry run does that, and prints the \
+                 start commands or a recovery plan."
             ),
+            names => format!("Unpause {names}. The quorum then returns."),
         };
         if self.quorum.unknown_voters >= self.quorum.quorum {
             text.insert_str(
@@ -107,18 +115,15 @@ impl ClusterView<'_> {
         let present = self
             .voters()
             .filter(|m| !m.has_lost_its_data() && (m.is_own || m.seen.process.is_some()));
-        let recover = (present.count() < self.quorum.quorum).then(|| self.recover_command());
-        if recover.is_some() {
-            text += " If they cannot be brought back, recover the cluster.";
+        let is_incomplete = present.count() < self.quorum.quorum;
+        if is_incomplete && !needs_check {
+            text += " If the members cannot be brought back, recover the cluster.";
         }
-        let starts = down.filter_map(|member| match member.process_state() {
-            ProcessState::Paused => run.unpause_command(member.seen.process.as_ref()?),
-            ProcessState::Exited => run.start_command(member.seen.process.as_ref()?),
-            _ => None,
-        });
-        let commands = starts
-            .chain([run.next_health_command()])
-            .chain(recover)
+        let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
+        let commands = paused
+            .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
+            .chain((!needs_check).then(|| run.next_health_command()))
+            .chain((needs_check || is_incomplete).then(|| self.recover_command()))
             .collect();
         Remedy { text, commands }
     }

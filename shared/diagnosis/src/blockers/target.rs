@@ -91,11 +91,16 @@ fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
         .and_then(MemberView::revision);
     let may_have_started_over =
         view.lone_founder().is_some() || view.observation.access.seen_before().is_some();
+    let outvoted = member
+        .filter(|_| !candidate.is_new_member)
+        .and_then(|member| view.outvoted(member));
     let sentence = if let Some(there) = there.filter(|there| *there > here) {
         format!(
             "{name} runs outside this cluster at revision {there}, and the cluster is only at \
              revision {here}"
         )
+    } else if let Some(sign) = outvoted {
+        format!("the other members may have started over with empty data: {sign}")
     } else if candidate.has_unlisted_data
         && may_have_started_over
         && !member.is_some_and(MemberView::was_removed)

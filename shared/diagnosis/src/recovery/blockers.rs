@@ -38,6 +38,11 @@ impl Evidence {
         ))
     }
 
+    /// Whether the members' files show that they do not hold the same data.
+    pub fn is_split(&self) -> bool {
+        self.is_divided() || self.databases_disagree
+    }
+
     fn is_divided(&self) -> bool {
         let mut members = self.candidates.iter();
         members.any(|member| member.history == Lineage::Different)
@@ -97,7 +102,7 @@ impl Evidence {
                 && member.presence == Presence::Running
         });
         let is_deliberate = self.snapshot.is_some() || self.requested.is_some();
-        let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_divided() {
+        let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_split() {
             (
                 format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
                 "check the network and the certificates, both between the members and from this machine".to_owned(),
@@ -209,10 +214,10 @@ impl Evidence {
         Some(Refusal::new(
             RefusalId::NewerDataExists,
             format!(
-                "there is newer data than the source contains on {}",
+                "there is data on {} that the source does not contain",
                 ahead.join(", ")
             ),
-            format!("{keep}. To recover without the newer data, add `--accept-data-loss`"),
+            format!("{keep}. To recover without that data, add `--accept-data-loss`"),
         ))
     }
 }

@@ -84,10 +84,17 @@ impl MemberFacts<'_> {
         }
     }
 
-    /// An estimate of how much has been written, which also works if the database is damaged.
+    /// Its revision or, if its database is damaged, an estimate of that from its log. The index is
+    /// no measure, because health checks also raise it.
     pub(super) fn extent(&self) -> u64 {
-        let revision = self.sound_database().map(|found| found.state.revision);
-        self.committed().max(revision.unwrap_or(0).unsigned_abs())
+        let databases = self.sound_database().map(|database| database.state);
+        let revision = databases.iter().chain(&self.live).map(|db| db.revision).max();
+        let estimate = || {
+            let history = self.history()?;
+            let writes = history.entries().filter(|(_, e)| e.kind == EntryKind::Write);
+            Some(history.offset().saturating_add(writes.count() as u64))
+        };
+        revision.map(i64::unsigned_abs).or_else(estimate).unwrap_or(0)
     }
 
     /// Whether it may hold writes that are not part of `history`.

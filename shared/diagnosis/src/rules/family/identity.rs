@@ -14,7 +14,15 @@ use crate::view::labels;
 /// Who answers at a member's address.
 pub(crate) const FAMILY: Family = Family {
     name: "identity",
-    rules: &[FOREIGN, MISMATCH, WRONG_MEMBER, ANEW, TWO_CLUSTERS, SPLIT],
+    rules: &[
+        FOREIGN,
+        MISMATCH,
+        WRONG_MEMBER,
+        ANEW,
+        TWO_CLUSTERS,
+        SPLIT,
+        OUTVOTED,
+    ],
     check,
 };
 
@@ -101,6 +109,22 @@ pub(crate) const SPLIT: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 
+const OUTVOTED: Rule = Rule {
+    id: "majority-started-over",
+    title: "the majority may have lost its data",
+    severity: Severity::Critical,
+    rank: rank::ROOT + 2,
+    condition: "the cluster has a quorum, and a member of its initial configuration has never \
+                joined it, or a member's revision is further ahead of a majority than lag explains",
+    authority: "etcd member list and status",
+    meaning: "A majority that starts with empty or restored data directories creates the cluster \
+              again, with the same ids. The remaining member then has the only copy of the data.",
+    remedy: "Do not start, restart or replace this member, and keep clients from writing. The dry \
+             run compares the members' files and changes nothing. If the cluster is new and this \
+             member has no data, start it.",
+    reference: "docs/guides/recover.md",
+};
+
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(cluster) = view.observation.cluster_id else {
         return;
@@ -114,6 +138,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         );
     }
     for (listed, member) in view.listed() {
+        if let Some(cause) = view.outvoted(member) {
+            let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
+            let finding = OUTVOTED.finding(member.subject(), cause);
+            let finding = finding.shown_by("status of the majority", revision);
+            findings.push(finding.with_command(view.recover_command()));
+        }
         let Some(header) = member.seen.header() else {
             continue;
         };

@@ -238,6 +238,12 @@ fn state(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
+    // With a quorum, a member that was wiped cannot outvote the others.
+    if is_down && view.quorum_is_lost() && !process.config.is_true("force-new-cluster") {
+        return Some(finding.remedied(
+            "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
+        ));
+    }
     Some(finding.with_commands(command))
 }
 

@@ -20,8 +20,8 @@ pub(crate) const LOST: Rule = Rule {
     authority: "raft; etcd FAQ",
     meaning: "etcd rejects writes and linearizable reads, so the Kubernetes API is down. That \
               alone loses no data.",
-    remedy: "Start stopped members with their existing data. If too few members have intact \
-             data, use `kubectl etcd-replace recover`.",
+    remedy: "Run `kubectl etcd-replace recover --dry-run`. It compares the members' files, and \
+             prints the commands that start them or, if too few have intact data, a recovery plan.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 
