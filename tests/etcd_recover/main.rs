@@ -8,10 +8,12 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod crashes;
+mod mistakes;
 mod operator;
 mod outage;
 mod platforms;
 mod rancher;
+mod random_mistakes;
 mod scenarios;
 
 use lab::Scenarios;
@@ -27,6 +29,9 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("authentication", false, scenarios::authentication),
     ("lost-midway", false, scenarios::machine_lost_midway),
     ("lost-first", false, scenarios::first_member_lost),
+    ("lost-second", false, mistakes::second_voter_lost),
+    ("missing-segment", false, mistakes::missing_segment),
+    ("moved-member", false, mistakes::moved_member),
     ("full-disk", false, scenarios::full_disk),
     ("ssh", false, scenarios::over_ssh),
     ("rehearsal", false, scenarios::rehearsal),
@@ -37,6 +42,7 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("undo-swap", false, crashes::rollback_after_the_swap),
     ("kills", false, crashes::killed_at_every_step),
     ("rounds", false, crashes::rounds_beside_a_plain_restore),
+    ("random-mistakes", false, random_mistakes::rounds),
 ];
 
 #[test]

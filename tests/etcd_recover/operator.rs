@@ -45,10 +45,11 @@ impl Operator {
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = self.program(REPLACE);
         command.args(words).args(TIMEOUTS);
-        if matches!(words[0], "recover" | "cleanup" | "status") {
+        if matches!(words[0], "recover" | "node" | "cleanup" | "status") {
             command.args(&self.access);
         }
-        if matches!(words[0], "recover" | "resume") {
+        let has_wait = words.iter().any(|word| word.starts_with("--wait"));
+        if matches!(words[0], "recover" | "resume") && !has_wait {
             command.arg("--wait=3m");
         }
         command
@@ -62,6 +63,28 @@ impl Operator {
         println!("$ {}\n{text}", words.join(" "));
         assert_eq!(output.code, Some(code));
         assert!(text.contains(phrase), "{phrase:?} is not in the output");
+        output
+    }
+
+    /// Runs a printed command in a shell, with more flags. `recover` also gets a restore tool.
+    pub fn paste(&self, command: &str, flags: &[&str]) -> Output {
+        let names = ["kubectl etcd-replace ", "kubectl-etcd_replace "];
+        let words = names.iter().find_map(|name| command.strip_prefix(name));
+        let line = words.map_or_else(|| command.to_owned(), |words| format!(r#""$0" {words}"#));
+        let mut shell = self.program("sh");
+        shell
+            .args(["-c", &format!(r#"{line} "$@""#), REPLACE])
+            .args(flags);
+        shell.args(
+            words
+                .filter(|words| words.starts_with("recover "))
+                .map(|_| etcdutl()),
+        );
+        if words.is_some() && !command.contains("-timeout") {
+            shell.args(TIMEOUTS);
+        }
+        let output = Output::of(&mut shell);
+        println!("$ {command}\n{}", output.stderr);
         output
     }
 

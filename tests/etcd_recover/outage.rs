@@ -91,6 +91,18 @@ impl Outage {
         }
     }
 
+    pub fn wipe(&self, nodes: &[usize]) {
+        for node in nodes {
+            fs::remove_dir_all(self.lab.node(*node).data_dir().join("member")).unwrap();
+        }
+    }
+
+    pub fn start(&self, nodes: &[usize]) {
+        for node in nodes {
+            self.lab.node(*node).start_etcd().unwrap();
+        }
+    }
+
     /// Stops the engines of members that are down, so that their nodes cannot be reached.
     pub fn power_off(&self, nodes: &[usize]) {
         for node in nodes {

@@ -48,7 +48,10 @@ fn a_healthy_member() {
 
 pub fn quorum_lost_says_how_to_start_the_members(stand: &Stand) {
     let text = assert_refused(stand, &stand.name(1), "quorum-lost", 0, 1);
-    assert!(text.contains(" start etcd"), "{text}");
+    assert!(!text.contains(" start etcd"), "{text}");
+    assert!(text.contains("recover --dry-run"), "{text}");
+    let check = stand.replace(&["recover", "--dry-run"]);
+    assert!(check.stderr.contains(" start etcd"), "{check:?}");
 }
 
 #[test]

@@ -133,7 +133,10 @@ impl Recovery {
         }
         let is_forced = view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
         if is_forced {
-            problems.push("its next start would remove all other members, because of --force-new-cluster".to_owned());
+            problems.push(
+                "its next start would remove all other members, because of --force-new-cluster"
+                    .to_owned(),
+            );
         }
         let verdict = files.report.as_ref().map(|report| report.verdict);
         let is_sound = verdict.is_some_and(|verdict| verdict <= Verdict::Warning);
@@ -156,7 +159,8 @@ impl Recovery {
             log: log_facts(member),
             database: files.database().and_then(database_facts),
             // A copy of a database that etcd is writing to looks damaged, but shows that it works.
-            can_start: (is_sound || (files.is_changing && is_running)) && (is_running || !is_forced),
+            can_start: (is_sound || (files.is_changing && is_running))
+                && (is_running || !is_forced),
             problems,
         }
     }

@@ -299,6 +299,20 @@ impl Lab {
         Ok(path)
     }
 
+    /// Runs a node's etcd again with these flags changed.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub fn run_etcd_with(&self, node: usize, flags: &[(&str, &str)]) -> Result<()> {
+        let node = self.node(node);
+        let change =
+            |container: EtcdContainer, (name, value): &(&str, &str)| container.flag(name, value);
+        flags
+            .iter()
+            .fold(self.container_for(node), change)
+            .run(node)
+    }
+
     /// The etcd container that belongs on a node.
     pub(crate) fn container_for(&self, node: &Node) -> EtcdContainer {
         let container = EtcdContainer::of(

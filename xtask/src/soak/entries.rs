@@ -101,7 +101,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,full-disk,ssh,rehearsal,systemd,k3s,rke2",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,moved-member,full-disk,ssh,rehearsal,systemd,k3s,rke2",
         )],
     },
     Entry {
@@ -121,6 +121,23 @@ pub const ENTRIES: &[Entry] = &[
         what: "50 crashes with two corrupt databases, recovered beside a plain restore of the same files",
         cargo: RECOVER,
         env: &[("ETCD_RECOVER_SCENARIOS", "rounds")],
+    },
+    Entry {
+        name: "recover-mistakes",
+        what: "30 clusters that were wiped, restored, forced or damaged at random, repaired by following the printed advice",
+        cargo: RECOVER,
+        env: &[("ETCD_RECOVER_SCENARIOS", "random-mistakes")],
+    },
+    Entry {
+        name: "recover-histories",
+        what: "the recovery decisions on 100,000 simulated raft histories",
+        cargo: &[
+            "test",
+            "--package=diagnosis",
+            "--lib",
+            "recovery::simulation",
+        ],
+        env: &[("RECOVERY_SEEDS", "100000")],
     },
     Entry {
         name: "faults-3.5",

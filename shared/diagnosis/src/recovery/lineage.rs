@@ -88,13 +88,22 @@ impl MemberFacts<'_> {
     /// no measure, because health checks also raise it.
     pub(super) fn extent(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
-        let revision = databases.iter().chain(&self.live).map(|db| db.revision).max();
+        let revision = databases
+            .iter()
+            .chain(&self.live)
+            .map(|db| db.revision)
+            .max();
         let estimate = || {
             let history = self.history()?;
-            let writes = history.entries().filter(|(_, e)| e.kind == EntryKind::Write);
+            let writes = history
+                .entries()
+                .filter(|(_, e)| e.kind == EntryKind::Write);
             Some(history.offset().saturating_add(writes.count() as u64))
         };
-        revision.map(i64::unsigned_abs).or_else(estimate).unwrap_or(0)
+        revision
+            .map(i64::unsigned_abs)
+            .or_else(estimate)
+            .unwrap_or(0)
     }
 
     /// Whether it may hold writes that are not part of `history`.

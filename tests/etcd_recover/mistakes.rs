@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Clusters on which the operator has already tried something.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use lab::fault::Fault;
+use lab::{Lab, LabSpec, Output, PATIENCE, until};
+use serde_json::{Value, json};
+
+use crate::operator::{NO_LOSS, Operator, etcdutl};
+use crate::outage::{Keys, Outage, missing};
+
+/// Follows the command of health's first finding, which must be a dry run, and returns its plan.
+#[track_caller]
+fn advised_plan(user: &Operator, finding: &str) -> Value {
+    let report = user.health();
+    let findings = &report["findings"];
+    assert_eq!(findings[0]["id"], finding, "{findings:#}");
+    for command in [" start etcd", "etcd-replace node"] {
+        assert!(!findings.to_string().contains(command), "{findings:#}");
+    }
+    let command = findings[0]["remedy"]["commands"][0].as_str().unwrap();
+    user.paste(command, &["-ojson"]).json()
+}
+
+fn intact(plan: &Value) -> Vec<&Value> {
+    let members = plan["candidates"].as_array().unwrap().iter();
+    let intact = members.filter(|member| member["is_intact"] == true);
+    intact.map(|member| &member["name"]).collect()
+}
+
+#[test]
+fn two_wiped_members_are_another_history() {
+    let outage = Outage::new();
+    let (lab, user, survivor) = (&outage.lab, &outage.user, outage.name(2));
+    lab.make_follower(2).unwrap();
+    let keys = outage.writers(&[2]).stop().acknowledged;
+    outage.kill(&[2]);
+    let put = ["put", "/writer/last", "x"];
+    lab.etcdctl_on([lab.node(0)]).args(put).ok().unwrap();
+    outage.kill(&[0, 1]);
+    outage.wipe(&[0, 1]);
+    let plan = advised_plan(user, "quorum-lost");
+    assert_eq!(plan["loss"]["kind"], "unknown", "{plan:#}");
+
+    outage.start(&[0, 1]);
+    lab.wait_led(2).unwrap();
+    let plan = advised_plan(user, "majority-started-over");
+    assert_eq!(plan["refusals"][0]["id"], "clusters-differ", "{plan:#}");
+    user.expect(&["node", &survivor, "--yes"], 3, "more-data-than-here");
+
+    outage.kill(&[0, 1]);
+    let plan = advised_plan(user, "quorum-lost");
+    assert_eq!(intact(&plan), [&Value::Null; 0]);
+    let command = plan["refusals"][0]["commands"][0].as_str().unwrap();
+    assert!(
+        command.contains(&format!("--source {survivor}")),
+        "{plan:#}"
+    );
+    user.expect(
+        &["recover", "--yes", "--source", &outage.name(0)],
+        3,
+        "newer-data-exists",
+    );
+    let report = user.paste(&command.replace("--dry-run", "--yes"), &["-ojson"]);
+    let wiped = [outage.name(0), outage.name(1)];
+    assert_eq!(
+        report.json()["loss"],
+        json!({ "kind": "unknown", "reason": { "histories-differ": wiped } })
+    );
+    outage.assert_recovered(&[0, 1, 2], &keys);
+    let last = Keys::from(["/writer/last".to_owned()]);
+    assert_eq!(missing(&last, lab.etcdctl_on([lab.node(2)])), 1);
+}
+
+#[test]
+fn a_snapshot_is_not_restored_beside_its_running_cluster() {
+    let mut outage = Outage::new();
+    let keys = outage.writers(&[0]).stop().acknowledged;
+    let backup = outage.backup();
+    let alone = Fault::named("foreign-single-member").unwrap();
+    outage.lab.break_(alone, 0).unwrap();
+    outage.kill(&[0]);
+    outage.lab.wait_led(0).unwrap();
+    outage.user.access = vec![format!(
+        "--docker-host={}",
+        outage.lab.node(0).docker_host()
+    )];
+    let (user, tool, data) = (&outage.user, etcdutl(), outage.lab.node(0).data_dir());
+    let others = [outage.name(1), outage.name(2)];
+    let recover = ["recover", "--yes", &tool, "--snapshot", &backup];
+    let destroyed = ["--destroyed", &others[0], "--destroyed", &others[1]];
+    let insisting = [&recover[..], &destroyed].concat();
+    user.expect(&recover, 3, "would create a second cluster");
+
+    outage.wipe(&[0]);
+    fs::set_permissions(&data, fs::Permissions::from_mode(0o755)).unwrap();
+    user.expect(&insisting, 3, "would create a second cluster");
+    outage.kill(&[1, 2]);
+    outage.start(&[1]);
+    until("the refusal of a restarted member", PATIENCE, || {
+        let dry_run = [&recover[..], &["--dry-run"]].concat();
+        let text = Output::of(&mut user.command(&dry_run)).stderr;
+        text.contains("is still running").then_some(()).ok_or(text)
+    })
+    .unwrap();
+    outage.kill(&[1]);
+    user.expect(&recover, 3, &destroyed.join(" "));
+    assert_eq!(user.run_directory(), None);
+
+    user.expect(&insisting, 0, "It cannot be known");
+    outage.assert_recovered(&[0], &keys);
+    let open = lab::Run::new("find").arg(data.join("member"));
+    assert_eq!(open.args(["-perm", "/077"]).ok().unwrap(), "");
+    let mode = |path| fs::metadata(data.join(path)).unwrap().permissions().mode() & 0o777;
+    assert_eq!((mode("member"), mode("member/snap/db")), (0o700, 0o600));
+}
+
+#[test]
+fn a_first_member_that_cannot_start_is_rolled_back_and_a_lost_learner_is_removed() {
+    let outage = Outage::new();
+    let (lab, user, tool) = (&outage.lab, &outage.user, etcdutl());
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[1, 2]);
+    let key = lab.node(0).host_path(&lab.node(0).certificate("-key"));
+    fs::rename(&key, key.with_extension("away")).unwrap();
+    let container = || lab.node(0).docker(["ps", "--all", "--quiet"]).ok().unwrap();
+    let original = (outage.checksums("member"), container());
+    let recover = ["recover", "--yes", &tool];
+    user.expect(&recover, 3, "--even-if-would-fail");
+    assert_eq!(user.run_directory(), None);
+
+    let insisting = [&recover[..], &["--even-if-would-fail", "--wait=15s"]].concat();
+    let failed = user.expect(&insisting, 1, "no such file");
+    let rollback = failed.stderr.lines().last().unwrap().trim();
+    let output = user.paste(rollback, &["--yes"]);
+    assert_eq!(output.code, Some(0));
+    assert_eq!((outage.checksums("member"), container()), original);
+    outage.assert_released(&[0, 1, 2]);
+    let snapshots = user.home.path().join(".local/state/kubectl-etcd/snapshots");
+    for file in fs::read_dir(snapshots).unwrap() {
+        let path = file.unwrap().path();
+        assert!(output.stderr.contains(path.to_str().unwrap()), "{path:?}");
+    }
+
+    fs::rename(key.with_extension("away"), &key).unwrap();
+    user.kill_at(&recover, r#""event":"added""#);
+    outage.kill(&[1]);
+    outage.power_off(&[1]);
+    user.expect(&["resume", "--destroyed", &outage.name(1)], 0, NO_LOSS);
+    outage.assert_recovered(&[0, 2], &keys);
+
+    // A recovery whose journal was lost leaves such a directory.
+    let left = ".kubectl-etcd-recover.before-20260101T000000Z";
+    fs::create_dir(lab.node(0).data_dir().join(left)).unwrap();
+    let path = format!("/var/lib/etcd/{left}");
+    user.expect(&["cleanup", &outage.name(0), "--confirm", &path], 0, left);
+    outage.assert_released(&[0]);
+}
+
+/// The second voter is destroyed, so the new cluster of two has no quorum.
+pub fn second_voter_lost() {
+    let outage = Outage::new();
+    let (user, second) = (&outage.user, outage.name(1));
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[1, 2]);
+    user.kill_at(
+        &["recover", "--yes", &etcdutl()],
+        r#""event":"step","step":"verify""#,
+    );
+    outage.kill(&[1]);
+    outage.power_off(&[1]);
+    let closed = user.expect(&["resume", "--destroyed", &second], 1, "was closed");
+    let lines = closed.stderr.lines().map(str::trim);
+    let commands = lines.filter(|line| line.starts_with("kubectl"));
+    until("the loss of the leader", PATIENCE, || {
+        let verdict = user.health()["verdict"].to_string();
+        verdict.contains("quorum").then_some(()).ok_or(verdict)
+    })
+    .unwrap();
+    for command in commands {
+        assert_eq!(user.paste(command, &["--yes"]).code, Some(0));
+    }
+    outage.assert_recovered(&[0, 2], &keys);
+}
+
+/// The newest segment and the database of one member were moved away, and another member is behind.
+pub fn missing_segment() {
+    let outage = Outage::new();
+    let lab = &outage.lab;
+    lab.make_follower(2).unwrap();
+    let wal = lab.node(0).data_dir().join("member/wal");
+    let second_segment = || {
+        let mut names = fs::read_dir(&wal).unwrap().map(|file| file.unwrap().path());
+        names.find(|path| path.to_string_lossy().contains("/0000000000000001-"))
+    };
+    while second_segment().is_none() {
+        let put = lab.etcdctl_on([lab.node(0)]).args(["put", "/large"]);
+        put.input(vec![b'x'; 1_400_000]).ok().unwrap();
+    }
+    outage.kill(&[2]);
+    outage.crash(&[0, 1]);
+    outage.power_off(&[1]);
+    fs::remove_file(second_segment().unwrap()).unwrap();
+    fs::remove_file(lab.node(0).data_dir().join("member/snap/db")).unwrap();
+    let dry_run = ["recover", "--dry-run", "-ojson", &etcdutl()];
+    let plan = outage.user.expect(&dry_run, 4, "last segment is full");
+    let unread = [outage.name(0), outage.name(1)];
+    assert_eq!(
+        plan.json()["loss"]["reason"]["logs-not-read"],
+        json!(unread)
+    );
+}
+
+/// etcd 3.5.16 keeps the first peer URL in its database.
+pub fn moved_member() {
+    let outage = Outage::of(LabSpec::named("recover-moved").etcd("3.5.16").unwrap());
+    let lab: &Lab = &outage.lab;
+    lab.make_follower(1).unwrap();
+    let (node, members) = (lab.node(1), lab.member_list(0).unwrap());
+    let member = members.iter().find(|m| m.name == node.member_name());
+    let url = node.peer_url().replace(":2380", ":2390");
+    let update = [
+        "member",
+        "update",
+        &member.unwrap().hex(),
+        "--peer-urls",
+        &url,
+    ];
+    lab.etcdctl_on([lab.node(0)]).args(update).ok().unwrap();
+    let flags = [
+        ("initial-advertise-peer-urls", url.as_str()),
+        ("listen-peer-urls", "https://0.0.0.0:2390"),
+    ];
+    lab.run_etcd_with(1, &flags).unwrap();
+    lab.wait_healthy(PATIENCE).unwrap();
+    let keys = outage.crash(&[0, 1, 2]);
+    outage.corrupt(&[0, 1]);
+    let report = outage.user.recover(&[]);
+    assert_eq!(report["loss"]["kind"], "none");
+    assert_eq!(report["left_out"], json!([]));
+    outage.assert_recovered(&[0, 1, 2], &keys);
+}

@@ -1,0 +1,325 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Applies random operator mistakes to a real cluster, follows the printed advice, and compares
+//! each claim with the acknowledged writes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use fastrand::Rng;
+use lab::{LabSpec, Leash, PATIENCE, Run, Writers, Written, until};
+use serde_json::Value;
+
+use crate::operator::etcdutl;
+use crate::outage::{Keys, Outage};
+
+const ALL: [usize; 3] = [0, 1, 2];
+/// The pool has this many labs, and a round mostly waits for elections.
+const LANES: u64 = 3;
+
+/// `ETCD_RECOVER_ROUNDS` is the number of rounds, and `ETCD_RECOVER_SEED` the seed of the first.
+pub fn rounds() {
+    let number = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
+    let first: u64 = number("ETCD_RECOVER_SEED", 0);
+    let seeds = Mutex::new(first..first + number("ETCD_RECOVER_ROUNDS", 30));
+    let results = Mutex::new(BTreeMap::new());
+    let next_seed = || seeds.lock().unwrap().next();
+    std::thread::scope(|scope| {
+        for _ in 0..LANES {
+            scope.spawn(|| {
+                while let Some(seed) = next_seed() {
+                    let result = std::panic::catch_unwind(|| round(seed)).ok();
+                    results.lock().unwrap().insert(seed, result);
+                }
+            });
+        }
+    });
+    let results = results.into_inner().unwrap();
+    for (seed, result) in &results {
+        println!("seed {seed}: {}", result.as_deref().unwrap_or("FAILED"));
+    }
+    assert!(results.values().all(Option::is_some));
+}
+
+struct Round {
+    outage: Outage,
+    rng: Rng,
+    acknowledged: Keys,
+    /// The mistakes, and then the advice that was followed.
+    story: Vec<String>,
+    /// The `loss` of the last recovery, or "none" after the promise that a start loses nothing.
+    claim: Option<String>,
+    powered_off: Vec<usize>,
+}
+
+fn round(seed: u64) -> String {
+    let release = ["3.4.23", "3.5.30"][seed as usize / 15 % 2];
+    let mut spec = LabSpec::named(&format!("mistakes-{}", &release[2..3]));
+    for (flag, value) in [("heartbeat-interval", "200"), ("election-timeout", "2000")] {
+        spec.etcd.flags.push((flag.to_owned(), value.to_owned()));
+    }
+    let mut round = Round {
+        outage: Outage::of(spec.etcd(release).unwrap()),
+        rng: Rng::with_seed(seed),
+        acknowledged: Keys::new(),
+        story: vec![release.to_owned()],
+        claim: None,
+        powered_off: Vec::new(),
+    };
+    round.make_mistakes();
+    let on_disk = round.keys_on_disk();
+    round.story.push("|".to_owned());
+    let serving = round.follow_advice();
+    let story = round.story.join(" ");
+    let Some(serving) = serving else {
+        let kept = round.keys_on_disk();
+        assert!(kept.is_superset(&on_disk), "seed {seed}: {story}");
+        return format!("{story} => not repaired, and no file lost");
+    };
+    let written = Written {
+        acknowledged: round.acknowledged.clone(),
+        ..Written::default()
+    };
+    let lab = &round.outage.lab;
+    let missing = written.missing(lab.etcdctl_on([lab.node(serving)]));
+    let missing = missing.unwrap();
+    let avoidable = missing.iter().filter(|key| on_disk.contains(*key)).count();
+    let result = format!(
+        "{story} => claim {}, {} of {} writes missing, {avoidable} of them still on a disk",
+        round.claim.as_deref().unwrap_or("not made"),
+        missing.len(),
+        round.acknowledged.len()
+    );
+    println!("seed {seed}: {result}");
+    let is_true = match round.claim.as_deref() {
+        Some("none") => missing.is_empty(),
+        Some("at-least") => !missing.is_empty(),
+        Some(_) => true,
+        None => avoidable == 0,
+    };
+    assert!(is_true, "seed {seed}: {result}");
+    result
+}
+
+impl Round {
+    fn make_mistakes(&mut self) {
+        let mut nodes = ALL;
+        self.rng.shuffle(&mut nodes);
+        self.acknowledged = self.outage.writers(&ALL).stop().acknowledged;
+        let backup = self.outage.backup();
+        let mut running = ALL.to_vec();
+        if self.rng.bool() {
+            let behind = self.rng.usize(..3);
+            self.outage.kill(&[behind]);
+            self.outage.lab.wait_led(behind).unwrap();
+            running.remove(behind);
+            self.story.push(format!("behind:{behind}"));
+        }
+        self.acknowledged.extend(self.outage.crash(&running));
+
+        // One member keeps its files, because nothing can be known of a cluster without any.
+        let is_alike = self.rng.bool();
+        let first = self.rng.u8(..8);
+        for (number, node) in nodes[..self.rng.usize(1..=2)].iter().enumerate() {
+            let kind = if number == 0 || is_alike {
+                first
+            } else {
+                self.rng.u8(..8)
+            };
+            let name = self.damage(kind, *node, &backup);
+            self.story.push(format!("{name}:{node}"));
+        }
+        let mut started = match self.rng.u8(..4) {
+            0 => Vec::new(),
+            1 => ALL.to_vec(),
+            _ => nodes[..2].to_vec(),
+        };
+        started.retain(|node| !self.powered_off.contains(node));
+        self.outage.start(&started);
+        self.story.push(format!("started:{started:?}"));
+        if let Some(node) = self.serving(&started, Duration::from_secs(12)) {
+            let lab = &self.outage.lab;
+            let tls = [lab.ca(), lab.client_cert(), lab.client_key()];
+            let writers = Writers::start(&[lab.node(node).client_url()], &tls, 1, Duration::ZERO);
+            self.acknowledged
+                .extend(writers.into_iter().flat_map(|w| w.stop().acknowledged));
+            self.story.push(format!("written:{node}"));
+        }
+        if self.rng.bool() {
+            self.outage.kill(&started);
+            self.story.push("killed".to_owned());
+        }
+    }
+
+    fn damage(&mut self, kind: u8, node: usize, backup: &str) -> &'static str {
+        let (outage, data) = (&self.outage, self.outage.lab.node(node).data_dir());
+        match kind {
+            0..3 => outage.wipe(&[node]),
+            3 => force(outage, node),
+            4 => restore(outage, node, backup),
+            5 => outage.corrupt(&[node]),
+            6 => fs::remove_dir_all(data.join("member/wal")).unwrap(),
+            _ => {
+                outage.power_off(&[node]);
+                self.powered_off.push(node);
+            }
+        }
+        let names = ["force", "restore", "corrupt", "no-log", "power-off"];
+        usize::from(kind)
+            .checked_sub(3)
+            .map_or("wipe", |kind| names[kind])
+    }
+
+    /// The first of these members that serves a linearizable read.
+    fn serving(&self, nodes: &[usize], patience: Duration) -> Option<usize> {
+        let lab = &self.outage.lab;
+        let get = ["get", "x", "--dial-timeout=1s", "--command-timeout=2s"];
+        let serves = |node: &usize| lab.etcdctl_on([lab.node(*node)]).args(get).try_it();
+        let find = || nodes.iter().copied().find(serves).ok_or_else(String::new);
+        nodes.first()?;
+        until("a quorum", patience, find).ok()
+    }
+
+    /// The acknowledged keys that a database or a log on a reachable node contains.
+    fn keys_on_disk(&self) -> Keys {
+        let nodes = ALL.iter().filter(|node| !self.powered_off.contains(node));
+        let pattern = "/writer/[0-9]+/[0-9]+/[0-9]{6}";
+        let grep = Run::new("env").args(["LC_ALL=C", "grep", "-rahoE", pattern]);
+        let grep = grep.args(nodes.map(|node| self.outage.lab.node(*node).data_dir()));
+        let found = grep.done().unwrap().stdout;
+        let found = found.lines().map(str::to_owned);
+        found
+            .filter(|key| self.acknowledged.contains(key))
+            .collect()
+    }
+
+    /// Returns a member of the resulting cluster, unless the advice ends without one.
+    fn follow_advice(&mut self) -> Option<usize> {
+        let reachable: Vec<_> = ALL
+            .into_iter()
+            .filter(|n| !self.powered_off.contains(n))
+            .collect();
+        for _ in 0..8 {
+            let report = self.outage.user.health();
+            let findings = report["findings"].as_array().into_iter().flatten();
+            let serious =
+                findings.filter(|f| f["severity"] == "critical" || f["severity"] == "degraded");
+            let mut commands = serious.clone().flat_map(|f| commands_of(&f["remedy"]));
+            let is_action = |command: &&str| {
+                command.contains("etcd-replace ") || command.ends_with(" start etcd")
+            };
+            let has_quorum = report["quorum"]["healthy_voters"] != 0;
+            match commands.find(is_action) {
+                Some(command) if command.contains(" recover ") => self.recover(command),
+                Some(command) => self.run(command),
+                None if has_quorum && report["quorum"]["healthy_voters"] == reachable.len() => {
+                    let mut ids = serious.map(|finding| &finding["id"]);
+                    if ids.all(|id| id == "member-unreachable" || id == "member-refused") {
+                        return self.serving(&reachable, PATIENCE);
+                    }
+                }
+                None => {}
+            }
+            self.serving(&reachable, Duration::from_secs(10));
+        }
+        let top = &self.outage.user.health()["findings"][0]["id"];
+        self.story.push(format!("stuck:{top}"));
+        None
+    }
+
+    fn run(&mut self, command: &str) {
+        let is_ours = command.contains("etcd-replace ");
+        let flags: &[&str] = if is_ours {
+            &["--yes", "--wait=90s"]
+        } else {
+            &[]
+        };
+        let code = self.outage.user.paste(command, flags).code.unwrap_or(-1);
+        let verb = if is_ours { "replace" } else { "start" };
+        self.story.push(format!("{verb}({code})"));
+    }
+
+    /// Repeats the dry run with what each refusal advises, and then confirms the plan.
+    fn recover(&mut self, command: &str) {
+        let mut command = command.to_owned();
+        for _ in 0..5 {
+            let plan = self.outage.user.paste(&command, &["-ojson"]).json();
+            let refusal = &plan["refusals"][0];
+            let Some(id) = refusal["id"].as_str() else {
+                let confirmed = command.replace("--dry-run", "--yes");
+                let output = self
+                    .outage
+                    .user
+                    .paste(&confirmed, &["-ojson", "--wait=90s"]);
+                self.story.push(format!("recover({:?})", output.code));
+                assert_eq!(output.code, Some(0), "{}", self.story.join(" "));
+                self.claim = output.json()["loss"]["kind"].as_str().map(str::to_owned);
+                return;
+            };
+            self.story.push(id.to_owned());
+            let remedy = refusal["remedy"].as_str().unwrap();
+            let flags = remedy
+                .split('`')
+                .filter(|part| part.starts_with("--destroyed ") || *part == "--accept-data-loss");
+            match (id, commands_of(refusal).next(), flags.last()) {
+                ("members-intact", ..) => {
+                    let is_promised = remedy.contains("without losing data");
+                    self.claim = is_promised.then(|| "none".to_owned());
+                    return commands_of(refusal).for_each(|start| self.run(start));
+                }
+                ("clusters-differ", Some(next), _) => next.clone_into(&mut command),
+                (_, _, Some(flags)) => command += &format!(" {flags}"),
+                _ => return,
+            }
+        }
+    }
+}
+
+fn commands_of(advice: &Value) -> impl Iterator<Item = &str> {
+    let commands = advice["commands"].as_array().into_iter().flatten();
+    commands.filter_map(Value::as_str)
+}
+
+/// Runs etcd once with `--force-new-cluster` on a stopped member's data, without a network.
+fn force(outage: &Outage, node: usize) {
+    let (binaries, directory) = (outage.lab.binaries(), tempfile::tempdir().unwrap());
+    let mut etcd = Command::new("unshare");
+    etcd.arg("--net").arg(&binaries.etcd).args([
+        "--force-new-cluster",
+        &format!("--name={}", outage.name(node)),
+        "--listen-client-urls=unix://c:0",
+        "--advertise-client-urls=unix://c:0",
+        "--listen-peer-urls=unix://p:0",
+        "--enable-grpc-gateway=false",
+        "--data-dir",
+    ]);
+    etcd.arg(outage.lab.node(node).data_dir());
+    let etcd = etcd.current_dir(directory.path()).stderr(Stdio::null());
+    let _etcd = Leash::from(etcd.spawn().unwrap());
+    until("the forced member", PATIENCE, || {
+        let etcdctl = Run::new(&binaries.etcdctl).without_env("ETCDCTL_");
+        let get = ["--endpoints=unix://c:0", "get", "x"];
+        let result = etcdctl.dir(directory.path()).args(get).ok();
+        result.map_err(|error| error.to_string())
+    })
+    .unwrap();
+}
+
+/// Restores a backup with the cluster's own token, which gives the member its old ids.
+fn restore(outage: &Outage, node: usize, backup: &str) {
+    let (lab, data) = (&outage.lab, outage.lab.node(node).data_dir());
+    let members = lab.members().iter();
+    let peers = members.map(|member| format!("{}={}", member.member_name(), member.peer_url()));
+    outage.wipe(&[node]);
+    Run::new(etcdutl().trim_start_matches("--etcdutl="))
+        .args(["snapshot", "restore", backup, "--name", &outage.name(node)])
+        .args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")])
+        .args(["--initial-advertise-peer-urls", &lab.node(node).peer_url()])
+        .args(["--initial-cluster-token=etcd-cluster-1", "--data-dir"])
+        .arg(data)
+        .ok()
+        .unwrap();
+}
