@@ -82,19 +82,17 @@ impl WalScan {
     fn add_entry(&mut self, entry: &Entry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let mut change = None;
-        let mut kind = EntryKind::Internal;
-        if entry.kind == ENTRY_CONF_CHANGE {
+        let (mut kind, started) = if entry.kind == ENTRY_CONF_CHANGE {
             change = Some(ConfChange::decode(data)?.at(EntryPosition { index, term }));
-        } else if let Ok(request) = Request::decode(data) {
-            kind = request.kind();
-            if let Some(member) = request.started_member() {
-                self.history.add_start(member, term);
-            }
+            (EntryKind::Internal, None)
         } else {
-            kind = EntryKind::Write;
-        }
+            classify(data)
+        };
         if data.is_empty() || term == BOOTSTRAP_TERM {
             kind = EntryKind::Generic;
+        }
+        if let Some(member) = started {
+            self.history.add_start(member, term);
         }
         let checksum = crc32c::crc32c(data);
         let entry = LogEntry {
@@ -159,14 +157,34 @@ impl ConfChange {
     }
 }
 
-/// The fields of `etcdserverpb.InternalRaftRequest`, and of the older `etcdserverpb.Request`, that
-/// identify etcd's own requests. Before 3.6, etcd sends those in the older format.
+/// What a request does, and the member whose start it announces.
+fn classify(data: &[u8]) -> (EntryKind, Option<u64>) {
+    // Field 10 has a different type in the two formats, so no request decodes as the wrong one.
+    let (is_internal, started) = if let Ok(request) = Request::decode(data) {
+        let started = request.member_attributes.map(|member| member.member_id);
+        let is_internal = request.alarm.or(request.cluster_version).is_some();
+        (is_internal || started.is_some(), started)
+    } else if let Ok(request) = V2Request::decode(data) {
+        let member = request.path.strip_prefix("/0/members/");
+        let id = member.and_then(|member| member.strip_suffix("/attributes"));
+        let is_internal =
+            matches!(request.method.as_str(), "SYNC" | "QGET") || request.path.starts_with("/0/");
+        (
+            is_internal,
+            id.and_then(|id| u64::from_str_radix(id, 16).ok()),
+        )
+    } else {
+        (false, None)
+    };
+    match is_internal {
+        true => (EntryKind::Internal, started),
+        false => (EntryKind::Write, None),
+    }
+}
+
+/// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests.
 #[derive(Message)]
 struct Request {
-    #[prost(bytes = "vec", tag = "2")]
-    v2_method: Vec<u8>,
-    #[prost(bytes = "vec", tag = "3")]
-    v2_path: Vec<u8>,
     /// Every health check lists the alarms through the log.
     #[prost(message, optional, tag = "10")]
     alarm: Option<Unread>,
@@ -186,31 +204,11 @@ struct MemberAttributes {
     member_id: u64,
 }
 
-impl Request {
-    fn kind(&self) -> EntryKind {
-        let is_internal = match self.v2_method.as_slice() {
-            b"SYNC" | b"QGET" => true,
-            b"PUT" => self.v2_path.starts_with(b"/0/"),
-            _ => {
-                self.alarm.is_some()
-                    || self.cluster_version.is_some()
-                    || self.member_attributes.is_some()
-            }
-        };
-        match is_internal {
-            true => EntryKind::Internal,
-            false => EntryKind::Write,
-        }
-    }
-
-    fn started_member(&self) -> Option<u64> {
-        if let Some(attributes) = &self.member_attributes {
-            return Some(attributes.member_id);
-        }
-        let path = std::str::from_utf8(&self.v2_path).ok()?;
-        let id = path
-            .strip_prefix("/0/members/")?
-            .strip_suffix("/attributes")?;
-        u64::from_str_radix(id, 16).ok()
-    }
+/// `etcdserverpb.Request`, in which releases before 3.6 store the member list under `/0/`.
+#[derive(Message)]
+struct V2Request {
+    #[prost(string, tag = "2")]
+    method: String,
+    #[prost(string, tag = "3")]
+    path: String,
 }
