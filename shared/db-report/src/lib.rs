@@ -17,8 +17,8 @@ pub use etcd_files::{
     KeyContent, LostData, LostResource, Member, Meta, MetaFault, MetaPage, OlderState, Part, Place,
     PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity, Sizes, SnapshotError,
     SnapshotSum, SnapshotVerifier, Source, Step, Trailer, V2Content, Verdict, WalIdentity,
-    WalIdentityError, WalReport, check_file, check_source, check_wal, inspect, inspect_bytes,
-    read_v2_content, segment_name, wal_identity, wal_identity_of,
+    WalIdentityError, WalReport, check_file, check_source, check_wal, compare_with_log, inspect,
+    inspect_bytes, read_v2_content, segment_name, wal_identity, wal_identity_of,
 };
 pub use exit::exit_code;
 pub use json::render_json;

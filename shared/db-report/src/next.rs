@@ -86,6 +86,16 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
         );
         return;
     }
+    if database
+        .faults
+        .iter()
+        .any(|fault| fault.kind.is_silent_loss())
+    {
+        step(
+            "do not start etcd on this database or restore from it, because etcd can start without \
+             an error and serve wrong data",
+        );
+    }
     // A member's own file is always called so.
     let is_named_db = Path::new(&report.path).file_name() == Some("db".as_ref());
     if report.files == FilesKind::Database && !is_named_db {

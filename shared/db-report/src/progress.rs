@@ -24,6 +24,7 @@ fn words(part: Part) -> &'static str {
         Part::Lost => "searching for lost keys",
         Part::Readable => "comparing with the readable keys",
         Part::OlderState => "reading the state before the last commit",
+        Part::Unlinked => "searching the unlinked pages",
         Part::Log => "reading the WAL",
     }
 }

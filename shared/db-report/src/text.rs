@@ -291,7 +291,10 @@ fn render_fault(out: &mut String, fault: &Fault) {
     let page = fault
         .page
         .map_or_else(String::new, |page| format!("page {page}, "));
-    let place = format!(": {page}offset {}", fault.offset);
+    let place = match fault.has_offset() {
+        true => format!(": {page}offset {}", fault.offset),
+        false => ":".to_owned(),
+    };
     spans(out, 1, &[severity(fault.severity), (None, &place)]);
     line(out, 2, &fault.words);
     if let Some(place) = show_place(fault) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::fault::{EtcdText, Fault, FaultKind, FaultLog};
+use super::history::check_revisions;
 use super::layout::{Meta, MetaFault, PAGE_HEADER_BYTES, PageHeader, PageKind, detect_page_size};
 use super::mvcc::HashWish;
 use super::progress::{Part, Progress};
@@ -97,11 +98,13 @@ pub fn check_source(
                 let walk = walk_state(source, older, hash, options.threads, progress);
                 OlderState {
                     txid: older.txid,
-                    is_sound: !walk.faults.is_damaged(),
+                    is_sound: !walk.faults.is_damaged() && check_revisions(&walk).is_none(),
                     current_revision: walk.content().map_or(0, |held| held.current_revision),
                     consistent_index: walk.identity().consistent_index,
                 }
             });
+        } else if let Some(fault) = check_revisions(&walk) {
+            faults.push(fault);
         }
         report.state = Some(walk.state.clone());
         walked = Some(walk);
@@ -121,6 +124,14 @@ pub fn check_source(
 }
 
 impl DbReport {
+    /// Adds a fault that was found after the walk.
+    pub(crate) fn add_fault(&mut self, fault: Fault) {
+        let name = fault.kind.name().to_owned();
+        *self.fault_counts.entry(name).or_default() += 1;
+        self.faults.push(fault);
+        self.judge();
+    }
+
     /// Draws the verdict from the faults.
     pub(crate) fn judge(&mut self) {
         self.verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());

@@ -53,11 +53,7 @@ pub fn check_file(
             stored: trailer.stored_sha256.clone(),
             computed: trailer.computed_sha256.clone(),
         };
-        *report
-            .fault_counts
-            .entry(kind.name().to_owned())
-            .or_default() += 1;
-        report.faults.push(Fault::new(kind, None, bytes));
+        report.add_fault(Fault::new(kind, None, bytes));
     }
     report.trailer = trailer;
     let changed = file

@@ -31,6 +31,8 @@ pub enum Part {
     Readable,
     /// The state before the last commit.
     OlderState,
+    /// The pages that are not in use, for records that the tree has lost.
+    Unlinked,
     /// The write-ahead log.
     Log,
 }

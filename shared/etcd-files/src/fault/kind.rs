@@ -176,6 +176,40 @@ pub enum FaultKind {
         /// Its name.
         name: String,
     },
+    /// The tree is well formed, but lacks records that no compaction has removed.
+    RevisionsMissing {
+        /// The first revision that lacks a record.
+        first: i64,
+        /// The last one. Some revisions in between may be complete.
+        last: i64,
+        /// The compact revision, or 0.
+        compact_revision: i64,
+    },
+    /// The tree ends before the compact revision, and an unlinked page shows that the compaction
+    /// kept a later record.
+    EndsBeforeCompaction {
+        /// The newest record in the tree, or 1 if there is none.
+        last_revision: i64,
+        /// The compact revision.
+        compact_revision: i64,
+    },
+    /// The tree lacks the write of a log entry that the database counts as applied. If the fault
+    /// has a page, that unlinked page holds the record.
+    AppliedWriteMissing {
+        /// The log entry.
+        entry: u64,
+        /// The revision at which etcd would start.
+        current_revision: i64,
+        /// The last entry that the database counts as applied.
+        consistent_index: u64,
+    },
+    /// The tree holds the write of a log entry that the database does not count as applied.
+    IndexBehindRecords {
+        /// The log entry.
+        entry: u64,
+        /// The last entry that the database counts as applied.
+        consistent_index: u64,
+    },
     /// The sha256 at the end of the snapshot is that of other bytes.
     SnapshotHash {
         /// What stands there.
@@ -196,6 +230,17 @@ impl FaultKind {
             Self::Leaked { .. } => Severity::Note,
             _ => Severity::Damage,
         }
+    }
+
+    /// Whether a well-formed tree has lost a write, which etcd does not notice.
+    pub fn is_silent_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::RevisionsMissing { .. }
+                | Self::EndsBeforeCompaction { .. }
+                | Self::AppliedWriteMissing { .. }
+                | Self::IndexBehindRecords { .. }
+        )
     }
 
     /// Its stable name, as in the JSON.
@@ -234,6 +279,10 @@ impl FaultKind {
             Self::RecordRevision { .. } => "record_revision",
             Self::BadMetaValue { .. } => "bad_meta_value",
             Self::BucketMissing { .. } => "bucket_missing",
+            Self::RevisionsMissing { .. } => "revisions_missing",
+            Self::EndsBeforeCompaction { .. } => "ends_before_compaction",
+            Self::AppliedWriteMissing { .. } => "applied_write_missing",
+            Self::IndexBehindRecords { .. } => "index_behind_records",
             Self::SnapshotHash { .. } => "snapshot_hash",
         }
     }
@@ -348,6 +397,35 @@ impl FaultKind {
                 format!("\"{name}\" in the bucket \"meta\" has {bytes} bytes")
             }
             Self::BucketMissing { name } => format!("the bucket \"{name}\" is missing"),
+            Self::RevisionsMissing { first, last, .. } if first == last => format!(
+                "the database has lost a write at revision {first}, which was never compacted"
+            ),
+            Self::RevisionsMissing { first, last, .. } => format!(
+                "the database has lost writes between revisions {first} and {last}, which were never \
+                 compacted"
+            ),
+            Self::EndsBeforeCompaction {
+                last_revision,
+                compact_revision,
+            } => format!(
+                "the database has lost keys: its records end at revision {last_revision}, but the \
+                 compaction at revision {compact_revision} kept later ones"
+            ),
+            Self::AppliedWriteMissing {
+                entry,
+                current_revision,
+                ..
+            } => format!(
+                "the database has lost its latest writes: it ends at revision {current_revision}, without \
+                 the write of raft entry {entry}, which it counts as applied"
+            ),
+            Self::IndexBehindRecords {
+                entry,
+                consistent_index,
+            } => format!(
+                "the database has lost its position in the log: it holds the write of raft entry \
+                 {entry}, but etcd would apply all entries after {consistent_index} again"
+            ),
             Self::SnapshotHash { .. } => "the snapshot's sha256 does not match its data".to_owned(),
         }
     }

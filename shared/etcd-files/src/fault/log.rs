@@ -76,6 +76,11 @@ impl Fault {
         }
     }
 
+    /// Whether the offset locates the fault. It is 0 for a fault of the file as a whole.
+    pub fn has_offset(&self) -> bool {
+        self.page.is_some() || self.offset > 0
+    }
+
     #[must_use]
     pub(crate) fn at(mut self, place: Place, order: Vec<u32>) -> Self {
         self.place = place;

@@ -11,6 +11,7 @@ use crate::error::DbError;
 use crate::fault::Severity;
 use crate::file::check_file;
 use crate::filefault::{FileFault, FileFaultKind};
+use crate::history::compare_with_log;
 use crate::raftsnap::{RaftSnapshot, read_snapshot};
 use crate::report::{FilesKind, FilesReport, Verdict};
 use crate::source::{FileSource, Source as _};
@@ -142,6 +143,11 @@ fn look_at_all(
         {
             newest = recorded;
             wal = check(recorded.or(Some(0)))?;
+        }
+        if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
+            let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
+            let open = |name: &str| FileSource::open(&dir.join(name));
+            compare_with_log(&file, database, &wal, open, progress);
         }
         report.wal = Some(wal);
     } else if files.is_member {

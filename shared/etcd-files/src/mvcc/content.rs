@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::ops::RangeInclusive;
+
 use serde::Serialize;
 
 use super::hash::{HashKv, HashOutcome, HashSink, HashWish, Superseded};
@@ -7,6 +9,7 @@ use super::latest::{KeyCount, Latest, RecordPlace};
 use super::prefix::{PrefixTally, PrefixUse};
 use super::record::KeyValue;
 use super::revision::Revision;
+use super::sequence::Sequence;
 use crate::check::{
     BucketTree, Ground, Lost, Mode, Sink, Unit, UnitTally, Walker, append_crc, run_units,
 };
@@ -47,6 +50,9 @@ pub struct KeyContent {
     pub largest_by_bytes: Vec<PrefixUse>,
     /// What has most revisions.
     pub largest_by_revisions: Vec<PrefixUse>,
+    /// The first and the last revision after the compact revision that lack a record.
+    #[serde(skip)]
+    pub(crate) missing_revisions: Option<RangeInclusive<i64>>,
 }
 
 /// Compaction as recorded in the bucket `meta`; 0 when it is not.
@@ -86,7 +92,17 @@ pub(crate) fn scan_keys(
     let passed = wish.compacted_at.unwrap_or(0).max(compact);
     // History that is gone cannot be counted.
     let at = wish.at.filter(|&at| at >= passed);
-    let mut scan = Scan::begin(ground, bucket, at.unwrap_or(i64::MAX), passed, threads);
+    let limits = Limits {
+        up_to: at.unwrap_or(i64::MAX),
+        passed,
+        complete_after: compact,
+    };
+    let mut scan = Scan::begin(ground, bucket, limits, threads);
+    let mut sequence = Sequence::after(compact);
+    let spans = scan.spans.iter().flatten();
+    spans
+        .flat_map(|span| &span.sequence)
+        .for_each(|next| sequence.append(next));
     let revision = scan.last.map_or(1, |last| last.main).max(compact).max(1);
     let is_sound = !scan.faults.is_damaged();
     let wanted = wish.at.unwrap_or(revision);
@@ -123,6 +139,7 @@ pub(crate) fn scan_keys(
         last_revision: scan.last.map(|last| last.main),
         largest_by_bytes: by_bytes.into_iter().take(TOP_PREFIXES).collect(),
         largest_by_revisions: by_revisions.into_iter().take(TOP_PREFIXES).collect(),
+        missing_revisions: sequence.missing,
     };
     KeyScan {
         content,
@@ -132,6 +149,17 @@ pub(crate) fn scan_keys(
         lost: scan.lost,
         nested: scan.nested,
     }
+}
+
+/// The revisions at which a scan treats records differently.
+#[derive(Clone, Copy)]
+struct Limits {
+    /// Keys are counted at this revision.
+    up_to: i64,
+    /// The hash treats records up to this revision as compacted.
+    passed: i64,
+    /// The file's own compact revision, after which no record may be missing.
+    complete_after: i64,
 }
 
 /// The state between the passes over the bucket.
@@ -160,8 +188,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     fn begin(
         ground: &'s Ground<'a>,
         bucket: &'s BucketTree,
-        up_to: i64,
-        compact: i64,
+        limits: Limits,
         threads: usize,
     ) -> Self {
         let mut cutter = Walker::new(ground, Mode::Verify);
@@ -179,7 +206,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let superseded = Superseded::new(units.len().max(1));
         let mut latest = Latest::new();
         let max_marks = MAX_MARKS / threads.max(1);
-        let make = || KeySink::new(&latest, &superseded, up_to, compact, max_marks);
+        let make = || KeySink::new(&latest, &superseded, limits, max_marks);
         let mut walked = run_units(
             ground,
             Mode::Verify,
@@ -249,7 +276,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 &scan.units,
                 threads,
                 |_| true,
-                || LatestSink::new(&latest, &superseded, up_to),
+                || LatestSink::new(&latest, &superseded, limits.up_to),
             );
             let count = latest.count();
             scan.count.distinct += count.distinct;
@@ -378,6 +405,8 @@ struct Span {
     marks: Vec<(u32, u32)>,
     /// Whether a record the compaction has passed is missing from the marks.
     is_incomplete: bool,
+    /// Its records after the file's compact revision.
+    sequence: Option<Sequence>,
 }
 
 /// Finds which record of a key is its newest.
@@ -435,7 +464,7 @@ struct KeySink<'a> {
     first: Option<Revision>,
     last: Option<Revision>,
     spans: Vec<Span>,
-    compact: i64,
+    limits: Limits,
     /// Whether the record at hand is one the compaction has passed.
     is_passed: bool,
     marks: usize,
@@ -446,16 +475,15 @@ impl<'a> KeySink<'a> {
     fn new(
         latest: &'a Latest,
         superseded: &'a Superseded,
-        up_to: i64,
-        compact: i64,
+        limits: Limits,
         max_marks: usize,
     ) -> Self {
         Self {
-            compact,
+            limits,
             is_passed: false,
             marks: 0,
             max_marks,
-            latest: LatestSink::new(latest, superseded, up_to),
+            latest: LatestSink::new(latest, superseded, limits.up_to),
             prefixes: PrefixTally::default(),
             deletions: 0,
             is_raised: false,
@@ -476,7 +504,7 @@ impl<'a> KeySink<'a> {
         self.deletions += u64::from(revision.is_tombstone);
         let unit = self.latest.unit;
         let (from, to) = (revision.main, revision.main);
-        self.is_passed = revision.main <= self.compact;
+        self.is_passed = revision.main <= self.limits.passed;
         let has_deletions = revision.is_tombstone;
         match self.spans.last_mut().filter(|span| span.unit == unit) {
             Some(span) => {
@@ -491,7 +519,18 @@ impl<'a> KeySink<'a> {
                 has_deletions,
                 marks: Vec::new(),
                 is_incomplete: false,
+                sequence: None,
             }),
+        }
+        let is_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
+        if revision.main > self.limits.complete_after
+            && let Some(span) = self.spans.last_mut()
+        {
+            let next = Sequence::of(revision, is_bump);
+            match &mut span.sequence {
+                Some(sequence) => sequence.append(&next),
+                None => span.sequence = Some(next),
+            }
         }
         let Some(kv) = KeyValue::parse(head, value_bytes) else {
             return Some(FaultKind::NotAKeyValue);
@@ -500,7 +539,7 @@ impl<'a> KeySink<'a> {
         // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) puts an empty record at the
         // revision it raises to (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). To a
         // member it is a key without a name, so it stays, and counts for the hash.
-        if value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone {
+        if is_bump {
             self.is_raised |= revision.main <= self.latest.up_to;
             return None;
         }

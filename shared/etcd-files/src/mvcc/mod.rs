@@ -8,6 +8,7 @@ mod latest;
 mod prefix;
 mod record;
 mod revision;
+mod sequence;
 
 pub use content::KeyContent;
 pub(crate) use content::{Compaction, scan_keys};

@@ -10,6 +10,8 @@ pub struct KeyValue<'a> {
     pub mod_revision: i64,
     /// Changes since the key was made.
     pub version: i64,
+    /// The part of the value that was read.
+    pub value: &'a [u8],
     /// Bytes of the value.
     pub value_bytes: u64,
     /// The lease, 0 for none.
@@ -44,6 +46,9 @@ impl<'a> KeyValue<'a> {
                         return None;
                     }
                     if field == 5 {
+                        let rest = head.get(at..).unwrap_or_default();
+                        let whole = usize::try_from(bytes).ok().and_then(|to| rest.get(..to));
+                        kv.value = whole.unwrap_or(rest);
                         kv.value_bytes = bytes;
                     }
                     let Some(field_bytes) =

@@ -4,8 +4,11 @@
 //! that are left, less all that can be read on the sound way.
 
 mod found;
+mod leaves;
 mod lost;
 mod readable;
 mod search;
+mod unlinked;
 
 pub(crate) use lost::find_lost;
+pub(crate) use unlinked::unlinked_records;

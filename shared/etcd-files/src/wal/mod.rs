@@ -10,6 +10,7 @@ mod identity;
 mod record;
 mod replay;
 mod report;
+mod requests;
 mod segment;
 
 pub(crate) use chain::Chain;
@@ -19,4 +20,5 @@ pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of}
 pub(crate) use record::{ConfStateMessage, RecordKind};
 pub use replay::{MemberChange, ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};
+pub(crate) use requests::{Request, Write, read_requests};
 pub use segment::segment_name;

@@ -8,6 +8,7 @@
 mod corpus;
 mod cost;
 mod data_dir;
+mod gaps;
 mod hostile;
 mod member;
 mod mutate;

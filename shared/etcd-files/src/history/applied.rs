@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The check that needs the log: etcd does not apply an entry at or before the consistent index
+//! again, so a write of such an entry that the tree lacks is lost.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::change::Change;
+use super::tail::{LastWrite, Tail};
+use crate::Progress;
+use crate::check::{BucketTree, Ground, Mode, Sink, Walker, walk_forest};
+use crate::database::read_metas;
+use crate::fault::{Fault, FaultKind};
+use crate::mvcc::{KeyContent, KeyValue, Revision};
+use crate::report::{DbReport, HeldState, Verdict};
+use crate::salvage::unlinked_records;
+use crate::source::Source;
+use crate::wal::{WalReport, Write, read_requests, segment_name};
+
+/// How many entries up to the consistent index are compared. If the end of a database is lost, its
+/// last entries are among the lost ones.
+const COMPARED_ENTRIES: u64 = 1000;
+
+/// Adds a fault to `report`, the check of `database`, if the log shows that its latest writes are
+/// lost. `open` returns a segment of `wal` by its name. A log that cannot be read proves nothing.
+pub fn compare_with_log<S: Source>(
+    database: &dyn Source,
+    report: &mut DbReport,
+    wal: &WalReport,
+    open: impl Fn(&str) -> io::Result<S>,
+    progress: &(dyn Fn(Progress) + Sync),
+) {
+    let Some(state) = &report.state else { return };
+    if report.verdict > Verdict::Warning {
+        return;
+    }
+    let metas = read_metas(database);
+    let fault = find(database, state, wal, open, progress);
+    // A member that runs on the file can have changed it in the meantime.
+    if let Some(fault) = fault.filter(|_| read_metas(database) == metas) {
+        report.add_fault(fault);
+    }
+}
+
+fn find<S: Source>(
+    database: &dyn Source,
+    state: &HeldState,
+    wal: &WalReport,
+    open: impl Fn(&str) -> io::Result<S>,
+    progress: &(dyn Fn(Progress) + Sync),
+) -> Option<Fault> {
+    let (content, identity) = (state.content.as_ref()?, &state.identity);
+    let consistent_index = identity.consistent_index?;
+    let metas = read_metas(database).into_iter().flatten();
+    let meta = metas.max_by_key(|meta| meta.txid);
+    let meta = meta.filter(|meta| meta.txid == state.txid)?;
+    let ground = Ground::new(database, &meta, progress);
+    let buckets = walk_forest(&ground, &meta).buckets;
+    let bucket = buckets.iter().find(|bucket| bucket.name == "key")?;
+    let last_write = last_write(&ground, bucket, content)?;
+    let tail = read_tail(wal, open, last_write, consistent_index)?;
+    if tail.applied().is_empty() {
+        return None;
+    }
+    // Reading the tree also marks its pages, which the search of the others relies on.
+    let effective = first_effective(&ground, bucket, &tail);
+    let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
+    let (entry, page) = match effective.filter(|_| is_unrestricted) {
+        Some(entry) => (entry, None),
+        None => with_unlinked_record(&ground, content, &tail).map(|(at, page)| (at, Some(page)))?,
+    };
+    // The tree does not end at the consistent index. If a later entry wrote its last record, the
+    // disk has lost the page with the index instead of the records.
+    if let Some(entry) = tail.replays_last_write {
+        let kind = FaultKind::IndexBehindRecords {
+            entry,
+            consistent_index,
+        };
+        return Some(Fault::new(kind, None, 0));
+    }
+    let kind = FaultKind::AppliedWriteMissing {
+        entry,
+        current_revision: content.current_revision,
+        consistent_index,
+    };
+    let offset = page.map_or(0, |page| ground.offset(page));
+    Some(Fault::new(kind, page, offset))
+}
+
+fn read_tail<S: Source>(
+    wal: &WalReport,
+    open: impl Fn(&str) -> io::Result<S>,
+    last_write: LastWrite,
+    consistent_index: u64,
+) -> Option<Tail> {
+    // A snapshot from the leader replaces entries without overwriting them in the log.
+    let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
+    let after = consistent_index
+        .saturating_sub(COMPARED_ENTRIES)
+        .max(snapshot);
+    let first = wal.segments.iter().rposition(|segment| {
+        segment_name(&segment.name).is_some_and(|(_, first_index)| first_index <= after)
+    });
+    let mut tail = Tail::new(last_write, consistent_index);
+    for segment in wal.segments.iter().skip(first.unwrap_or(0)) {
+        let source = open(&segment.name).ok()?;
+        read_requests(&source, segment.used_bytes, after, |index, request| {
+            tail.add(index, request);
+        })?;
+    }
+    Some(tail)
+}
+
+/// Reads only the last subtree.
+fn last_write(ground: &Ground<'_>, bucket: &BucketTree, content: &KeyContent) -> Option<LastWrite> {
+    if content.last_revision < Some(content.compact_revision) {
+        return Some(LastWrite::Compacted);
+    }
+    let mut change = None;
+    let mut sink = Records(|revision: Revision, kv: KeyValue<'_>| {
+        if Some(revision.main) == content.last_revision {
+            change = Change::of(revision, &kv);
+        }
+    });
+    let mut walker = Walker::new(ground, Mode::Reread);
+    if bucket.root == 0 {
+        bucket.walk(&mut walker, &mut sink);
+    } else {
+        let (name, order) = (&bucket.name, bucket.order);
+        let (units, _) = walker.cut(name, order, &bucket.root_unit(), bucket.cut_depth(ground));
+        walker.walk(name, order, units.last()?, &mut sink);
+    }
+    change.map(LastWrite::Record)
+}
+
+/// The first entry that would change the keys as the tree has them. If it had been applied to that
+/// state, the tree would hold its record.
+fn first_effective(ground: &Ground<'_>, bucket: &BucketTree, tail: &Tail) -> Option<u64> {
+    let entries = tail.applied().iter();
+    let mut simple =
+        entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
+    let keys = simple.clone().map(|(_, write)| (write.key.as_slice(), 0));
+    let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
+    let mut sink = Records(|revision: Revision, kv: KeyValue<'_>| {
+        if let Some(latest) = revisions.get_mut(kv.key) {
+            *latest = if revision.is_tombstone {
+                0
+            } else {
+                revision.main
+            };
+        }
+    });
+    bucket.walk(&mut Walker::new(ground, Mode::Verify), &mut sink);
+    let found = simple.find(|(_, write)| {
+        let latest = revisions.get(write.key.as_slice());
+        write
+            .if_revision
+            .is_none_or(|wanted| latest == Some(&wanted))
+    });
+    found.map(|(entry, _)| entry)
+}
+
+/// An entry whose record is in an unlinked page and newer than the tree, and that page.
+///
+/// Newer records alone are normal. An unfinished transaction leaves them, and a snapshot includes
+/// free pages that the member reused while it was sent. Their entries follow the consistent index.
+fn with_unlinked_record(
+    ground: &Ground<'_>,
+    content: &KeyContent,
+    tail: &Tail,
+) -> Option<(u64, u64)> {
+    let mut changes = BTreeMap::new();
+    let mut ranges = Vec::new();
+    for (entry, request) in tail.applied() {
+        for write in &request.writes {
+            match Change::asked_by(write) {
+                Some(change) => drop(changes.insert(change, *entry)),
+                None if matches!(write, Write::Delete { .. }) => ranges.push((write, *entry)),
+                None => {}
+            }
+        }
+    }
+    // Each deletion is compared with all ranges, so their number is limited.
+    ranges.truncate(COMPARED_ENTRIES as usize);
+    let mut found = None;
+    let newer = content.current_revision.checked_add(1)?;
+    unlinked_records(ground, newer, |page, revision, kv| {
+        let change = Change::of(revision, &kv).filter(|change| !tail.may_replay(change));
+        let Some(change) = change.filter(|_| found.is_none()) else {
+            return;
+        };
+        let in_range = || {
+            let mut ranges = ranges.iter().filter(|_| revision.is_tombstone);
+            ranges.find_map(|(write, entry)| write.deletes(kv.key).then_some(entry))
+        };
+        found = changes
+            .get(&change)
+            .or_else(in_range)
+            .map(|entry| (*entry, page));
+    });
+    found
+}
+
+/// Passes each record to a function.
+struct Records<F>(F);
+
+impl<F: FnMut(Revision, KeyValue<'_>) + Send> Sink for Records<F> {
+    fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
+        self.0(Revision::parse(key)?, KeyValue::parse(head, value_bytes)?);
+        None
+    }
+}

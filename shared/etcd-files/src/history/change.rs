@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use crate::mvcc::{KeyValue, Revision};
+use crate::wal::Write;
+
+/// The bytes of a value that are compared. The rest of a long value lies in overflow pages, which
+/// may have been reused since its page was unlinked.
+const COMPARED_BYTES: usize = 2048;
+
+/// What a record does to a key, in a form that can be compared with a request in the log.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Change {
+    Delete { key: Vec<u8> },
+    Put { key: Vec<u8>, value: Fingerprint },
+}
+
+/// The length of a value and the checksum of its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fingerprint(u64, u32);
+
+impl Fingerprint {
+    pub(super) fn of(value: &[u8]) -> Self {
+        let start = value.get(..COMPARED_BYTES).unwrap_or(value);
+        Self(value.len() as u64, crc32c::crc32c(start))
+    }
+}
+
+impl Change {
+    /// Returns `None` if the request does not state the key and the value.
+    pub(super) fn asked_by(write: &Write) -> Option<Self> {
+        match write {
+            Write::Put { key, value } => Some(Self::Put {
+                key: key.clone(),
+                value: Fingerprint::of(value.as_ref()?),
+            }),
+            Write::Delete { key, range_end } if range_end.is_empty() => {
+                Some(Self::Delete { key: key.clone() })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns `None` if too little of the value was read.
+    pub(super) fn of(revision: Revision, kv: &KeyValue<'_>) -> Option<Self> {
+        let key = kv.key.to_vec();
+        if revision.is_tombstone {
+            return Some(Self::Delete { key });
+        }
+        let Fingerprint(read, checksum) = Fingerprint::of(kv.value);
+        let value = Fingerprint(kv.value_bytes, checksum);
+        (read >= kv.value_bytes.min(COMPARED_BYTES as u64)).then_some(Self::Put { key, value })
+    }
+}

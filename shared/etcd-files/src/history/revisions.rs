@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The check that needs only the database.
+
+use crate::check::Ground;
+use crate::fault::{Fault, FaultKind};
+use crate::mvcc::KeyContent;
+use crate::salvage::unlinked_records;
+use crate::state::Walk;
+
+/// Checks that a well-formed tree reaches the compact revision and has every revision after it.
+pub(crate) fn check_revisions(walk: &Walk<'_>) -> Option<Fault> {
+    let kind = find(&walk.ground, walk.content()?)?;
+    Some(Fault::new(kind, None, 0))
+}
+
+fn find(ground: &Ground<'_>, content: &KeyContent) -> Option<FaultKind> {
+    let compact_revision = content.compact_revision;
+    if let Some(revisions) = &content.missing_revisions {
+        return Some(FaultKind::RevisionsMissing {
+            first: *revisions.start(),
+            last: *revisions.end(),
+            compact_revision,
+        });
+    }
+    let last_revision = content.last_revision.unwrap_or(1);
+    if last_revision >= compact_revision {
+        return None;
+    }
+    // An early end is not enough for a verdict. Before 3.5.16, a compaction also removes a deletion
+    // at its own revision, and that can be the last write. But it keeps a record of each key that
+    // exists at that revision, so the tree cannot end before such a key was written.
+    let mut is_proved = false;
+    unlinked_records(ground, compact_revision, |_, revision, kv| {
+        let was_created_since =
+            (last_revision + 1..=compact_revision).contains(&kv.create_revision);
+        is_proved |=
+            !revision.is_tombstone && (revision.main == compact_revision || was_created_since);
+    });
+    is_proved.then_some(FaultKind::EndsBeforeCompaction {
+        last_revision,
+        compact_revision,
+    })
+}

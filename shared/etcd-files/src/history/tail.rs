@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Collects the requests that a database has applied since the last write in its tree. In a sound
+//! database, none of them had an effect.
+
+use std::collections::BTreeSet;
+
+use super::change::{Change, Fingerprint};
+use crate::wal::{Request, Write};
+
+/// The last write that the tree shows.
+pub(super) enum LastWrite {
+    Record(Change),
+    /// A compaction removed the last record, which it does only to a deletion.
+    Compacted,
+}
+
+pub(super) struct Tail {
+    last_write: LastWrite,
+    consistent_index: u64,
+    last_index: u64,
+    /// The applied entries after the last one that can have made the last write. Entries carry no
+    /// revision and clients repeat requests, so an earlier match says nothing.
+    applied: Vec<(u64, Request)>,
+    /// What the entries after the consistent index ask for.
+    replayed: BTreeSet<Change>,
+    /// Whether one of those puts a value that it does not state.
+    replays_any_put: bool,
+    /// Whether one of those deletes keys that it does not name.
+    replays_any_deletion: bool,
+    /// The one of those that can have made the last write.
+    pub(super) replays_last_write: Option<u64>,
+}
+
+impl Tail {
+    pub(super) fn new(last_write: LastWrite, consistent_index: u64) -> Self {
+        Self {
+            last_write,
+            consistent_index,
+            last_index: 0,
+            applied: Vec::new(),
+            replayed: BTreeSet::new(),
+            replays_any_put: false,
+            replays_any_deletion: false,
+            replays_last_write: None,
+        }
+    }
+
+    /// Takes the entries in the order in which they were written.
+    pub(super) fn add(&mut self, index: u64, request: Request) {
+        // The last write can be among missing entries.
+        if index.saturating_sub(self.last_index) > 1 {
+            self.applied.clear();
+        }
+        // A new leader overwrites entries that were never committed.
+        let kept = self.applied.partition_point(|(entry, _)| *entry < index);
+        self.applied.truncate(kept);
+        self.last_index = index;
+        let is_applied = index <= self.consistent_index;
+        let mut writes = request.writes.iter();
+        let may_be_last = writes.any(|write| self.last_write.may_be(write));
+        // The database no longer shows the restriction that may have rejected earlier requests.
+        if request.lifts_restriction || (is_applied && may_be_last) {
+            self.applied.clear();
+        } else if is_applied {
+            if !request.writes.is_empty() {
+                self.applied.push((index, request));
+            }
+        } else if !self.applied.is_empty() {
+            if may_be_last && matches!(self.last_write, LastWrite::Record(_)) {
+                self.replays_last_write = Some(index);
+            }
+            request.writes.iter().for_each(|write| self.replay(write));
+        }
+    }
+
+    fn replay(&mut self, write: &Write) {
+        match (Change::asked_by(write), write) {
+            (Some(change), _) => drop(self.replayed.insert(change)),
+            (None, Write::Put { .. }) => self.replays_any_put = true,
+            (None, Write::Delete { .. } | Write::RevokeLease) => self.replays_any_deletion = true,
+        }
+    }
+
+    /// Nothing, if the log ends before the consistent index.
+    pub(super) fn applied(&self) -> &[(u64, Request)] {
+        match self.last_index < self.consistent_index {
+            true => &[],
+            false => &self.applied,
+        }
+    }
+
+    /// Whether an entry after the consistent index can have made this change.
+    pub(super) fn may_replay(&self, change: &Change) -> bool {
+        self.replayed.contains(change)
+            || match change {
+                Change::Put { .. } => self.replays_any_put,
+                Change::Delete { .. } => self.replays_any_deletion,
+            }
+    }
+}
+
+impl LastWrite {
+    fn may_be(&self, write: &Write) -> bool {
+        match (self, write) {
+            (Self::Compacted, Write::Delete { .. } | Write::RevokeLease) => true,
+            (
+                Self::Record(Change::Put { key, value }),
+                Write::Put {
+                    key: put,
+                    value: to,
+                },
+            ) => key == put && to.as_ref().is_none_or(|to| Fingerprint::of(to) == *value),
+            (Self::Record(Change::Delete { key }), _) => {
+                write.deletes(key) || matches!(write, Write::RevokeLease)
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads records from pages that the tree does not lead to. A record never changes once it is
+//! written, so a copy in such a page is the record itself.
+
+use crate::Progress;
+use crate::check::Ground;
+use crate::layout::{LeafElement, PageHeader};
+use crate::mvcc::{KeyValue, Revision};
+use crate::window::Window;
+
+/// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
+const MOST_SEARCHED: u64 = 1 << 26;
+/// The most overflow pages that are read with one page, whose header may be wrong.
+const MAX_PAGES: u64 = 1024;
+/// The bytes of a record that are enough for its key and the start of its value.
+const HEAD_BYTES: u64 = 4096;
+/// The pages between two progress reports.
+const STEP_PAGES: u64 = 4096;
+
+/// The pages that can hold records. Reports progress while it is consumed.
+pub(super) fn pages<'g>(ground: &'g Ground<'_>) -> impl Iterator<Item = u64> + 'g {
+    let end = ground.high_water.min(ground.file_pages).min(MOST_SEARCHED);
+    (2..end).inspect(|page| {
+        if page % STEP_PAGES == 0 {
+            (ground.progress)(Progress::Bytes(STEP_PAGES * ground.page_bytes));
+        }
+    })
+}
+
+pub(super) struct LeafReader<'g, 'a> {
+    ground: &'g Ground<'a>,
+    window: Window<'a>,
+    /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
+    /// file is enough unless their headers are wrong.
+    left: u64,
+}
+
+impl<'g, 'a> LeafReader<'g, 'a> {
+    pub(super) fn new(ground: &'g Ground<'a>) -> Self {
+        Self {
+            ground,
+            window: Window::new(ground.source),
+            left: ground.source.len(),
+        }
+    }
+
+    pub(super) fn header(&mut self, page: u64) -> Option<PageHeader> {
+        PageHeader::parse(self.read(page, 0)?)
+    }
+
+    /// Reads a page as a leaf of the bucket `key`, whatever type it has, and visits the records
+    /// whose revision `is_wanted`.
+    pub(super) fn records(
+        &mut self,
+        page: u64,
+        is_wanted: impl Fn(&[u8]) -> bool,
+        mut visit: impl FnMut(Revision, KeyValue<'_>),
+    ) {
+        let Some((bytes, count)) = self.leaf(page, &is_wanted) else {
+            return;
+        };
+        for element in revisions(bytes, count) {
+            let key = element.key(bytes).filter(|key| is_wanted(key));
+            let Some(revision) = key.and_then(Revision::parse) else {
+                continue;
+            };
+            let end = element.end().min(bytes.len() as u64);
+            let head = bytes.get(length(element.value_at())..length(end));
+            let record = head.and_then(|head| KeyValue::parse(head, element.value_bytes.into()));
+            if let Some(kv) = record.filter(|kv| !kv.key.is_empty()) {
+                visit(revision, kv);
+            }
+        }
+    }
+
+    /// The bytes and the element count of a leaf that may hold a wanted revision.
+    fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
+        let first = self.read(page, 0)?;
+        let header = PageHeader::parse(first)?;
+        let elements = revisions(first, header.count);
+        // A key that lies in an overflow page cannot be ruled out yet.
+        let may_be_wanted = |element: LeafElement| element.key(first).is_none_or(&is_wanted);
+        if !elements.clone().any(may_be_wanted) {
+            return None;
+        }
+        let ends = elements.map(|element| element.end().min(element.value_at() + HEAD_BYTES));
+        let reach = ends.max()?;
+        let page_bytes = self.ground.page_bytes;
+        let pages = (u64::from(header.overflow) + 1)
+            .min(self.ground.file_pages - page)
+            .min(MAX_PAGES);
+        let more = reach.min(pages * page_bytes).saturating_sub(page_bytes);
+        let more = if more <= self.left { more } else { 0 };
+        self.left -= more;
+        Some((self.read(page, more)?, header.count))
+    }
+
+    fn read(&mut self, page: u64, more_bytes: u64) -> Option<&[u8]> {
+        let bytes = length(self.ground.page_bytes + more_bytes);
+        self.window.read(self.ground.offset(page), bytes).ok()
+    }
+}
+
+/// The elements whose keys have the length of a revision.
+fn revisions(page: &[u8], count: u16) -> impl Iterator<Item = LeafElement> + Clone {
+    (0..count)
+        .map_while(|index| LeafElement::parse(page, index))
+        .filter(|element| matches!(element.key_bytes, 17 | 18))
+}
+
+fn length(bytes: u64) -> usize {
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}

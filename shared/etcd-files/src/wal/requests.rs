@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What the entries of a log ask for. The log does not record what took effect.
+
+use prost::Message;
+
+use super::frame::{Frame, frame_at};
+use super::record::RecordKind;
+use crate::source::Source;
+use crate::window::Window;
+
+/// The request in one entry.
+#[derive(Default)]
+pub(crate) struct Request {
+    /// Includes both branches of a transaction.
+    pub(crate) writes: Vec<Write>,
+    pub(crate) simple: Option<SimpleWrite>,
+    /// Whether it disarms an alarm or disables authentication.
+    pub(crate) lifts_restriction: bool,
+}
+
+pub(crate) enum Write {
+    Put {
+        key: Vec<u8>,
+        /// `None` if the key keeps its value.
+        value: Option<Vec<u8>>,
+    },
+    Delete {
+        key: Vec<u8>,
+        /// Empty for a single key, and `[0]` for all keys from `key` on.
+        range_end: Vec<u8>,
+    },
+    /// Deletes the keys of a lease, which the entry does not name.
+    RevokeLease,
+}
+
+/// A write to one key that only its condition, an alarm or authentication can prevent. Kubernetes
+/// writes every object without a lease in this way.
+pub(crate) struct SimpleWrite {
+    pub(crate) key: Vec<u8>,
+    /// The revision that the key must have, which is 0 if it must not exist.
+    pub(crate) if_revision: Option<i64>,
+}
+
+impl Write {
+    /// Whether it deletes a range that contains `key`.
+    pub(crate) fn deletes(&self, key: &[u8]) -> bool {
+        let Self::Delete {
+            key: start,
+            range_end,
+        } = self
+        else {
+            return false;
+        };
+        match range_end.as_slice() {
+            [] => key == start,
+            [0] => key >= start.as_slice(),
+            end => key >= start.as_slice() && key < end,
+        }
+    }
+}
+
+/// Visits the entries after index `after` in the first `used_bytes` of a segment. Returns `None` if
+/// they cannot be read.
+pub(crate) fn read_requests(
+    segment: &dyn Source,
+    used_bytes: u64,
+    after: u64,
+    mut visit: impl FnMut(u64, Request),
+) -> Option<()> {
+    let mut window = Window::new(segment);
+    let mut offset = 0;
+    while offset < used_bytes {
+        let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+            return None;
+        };
+        offset = next;
+        if record.known_kind() != Some(RecordKind::Entry) {
+            continue;
+        }
+        let entry = Entry::decode(record.data()).ok()?;
+        if entry.index > after {
+            // A request of the v2 API has another format and writes no record.
+            let request = RaftRequest::decode(entry.data.as_slice()).ok();
+            let request = request.filter(|_| entry.kind == ENTRY_NORMAL);
+            visit(entry.index, request.map(Request::from).unwrap_or_default());
+        }
+    }
+    Some(())
+}
+
+impl From<RaftRequest> for Request {
+    fn from(request: RaftRequest) -> Self {
+        let operation = Operation {
+            put: request.put,
+            delete: request.delete,
+            transaction: request.transaction,
+        };
+        let simple = operation.simple();
+        let mut writes = Vec::new();
+        operation.list(&mut writes);
+        writes.extend(request.revocation.map(|()| Write::RevokeLease));
+        let disarms = request
+            .alarm
+            .is_some_and(|alarm| alarm.action == ALARM_DEACTIVATE);
+        Self {
+            writes,
+            simple,
+            lifts_restriction: disarms || request.auth_disable.is_some(),
+        }
+    }
+}
+
+impl Operation {
+    /// The recursion is bounded, because prost limits the depth of a message.
+    fn list(self, writes: &mut Vec<Write>) {
+        writes.extend(self.put.map(|put| Write::Put {
+            key: put.key,
+            value: (!put.keeps_value).then_some(put.value),
+        }));
+        writes.extend(self.delete.map(|delete| Write::Delete {
+            key: delete.key,
+            range_end: delete.range_end,
+        }));
+        if let Some(transaction) = self.transaction {
+            for operation in transaction.success.into_iter().chain(transaction.failure) {
+                operation.list(writes);
+            }
+        }
+    }
+
+    fn simple(&self) -> Option<SimpleWrite> {
+        let Some(transaction) = &self.transaction else {
+            return Some(SimpleWrite {
+                key: self.plain_put()?.to_vec(),
+                if_revision: None,
+            });
+        };
+        let ([compare], [operation]) = (&transaction.compare[..], &transaction.success[..]) else {
+            return None;
+        };
+        let is_equality = compare.result == COMPARE_EQUAL
+            && compare.target == COMPARE_MOD_REVISION
+            && compare.range_end.is_empty();
+        // A deletion writes a record only if the key exists.
+        let delete = operation.delete.as_ref();
+        let delete = delete.filter(|delete| delete.range_end.is_empty() && compare.revision > 0);
+        let key = operation
+            .plain_put()
+            .or(delete.map(|delete| &delete.key[..]))?;
+        (is_equality && key == compare.key).then(|| SimpleWrite {
+            key: key.to_vec(),
+            if_revision: Some(compare.revision),
+        })
+    }
+
+    /// The key of a put that needs neither a lease nor an existing key.
+    fn plain_put(&self) -> Option<&[u8]> {
+        let put = self.put.as_ref()?;
+        (put.lease == 0 && !put.keeps_value && !put.keeps_lease).then_some(&put.key)
+    }
+}
+
+const ENTRY_NORMAL: i32 = 0;
+const COMPARE_EQUAL: i32 = 0;
+const COMPARE_MOD_REVISION: i32 = 2;
+const ALARM_DEACTIVATE: i32 = 2;
+
+/// `raftpb.Entry`.
+#[derive(Message)]
+struct Entry {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
+}
+
+/// `etcdserverpb.InternalRaftRequest`.
+#[derive(Message)]
+struct RaftRequest {
+    #[prost(message, optional, boxed, tag = "4")]
+    put: Option<Box<Put>>,
+    #[prost(message, optional, boxed, tag = "5")]
+    delete: Option<Box<Delete>>,
+    #[prost(message, optional, boxed, tag = "6")]
+    transaction: Option<Box<Transaction>>,
+    #[prost(message, optional, tag = "9")]
+    revocation: Option<()>,
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<Alarm>,
+    #[prost(message, optional, tag = "1011")]
+    auth_disable: Option<()>,
+}
+
+/// `etcdserverpb.RequestOp`.
+#[derive(Message)]
+struct Operation {
+    #[prost(message, optional, boxed, tag = "2")]
+    put: Option<Box<Put>>,
+    #[prost(message, optional, boxed, tag = "3")]
+    delete: Option<Box<Delete>>,
+    #[prost(message, optional, boxed, tag = "4")]
+    transaction: Option<Box<Transaction>>,
+}
+
+/// `etcdserverpb.PutRequest`.
+#[derive(Message)]
+struct Put {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    value: Vec<u8>,
+    #[prost(int64, tag = "3")]
+    lease: i64,
+    #[prost(bool, tag = "5")]
+    keeps_value: bool,
+    #[prost(bool, tag = "6")]
+    keeps_lease: bool,
+}
+
+/// `etcdserverpb.DeleteRangeRequest`.
+#[derive(Message)]
+struct Delete {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    range_end: Vec<u8>,
+}
+
+/// `etcdserverpb.TxnRequest`.
+#[derive(Message)]
+struct Transaction {
+    #[prost(message, repeated, tag = "1")]
+    compare: Vec<Compare>,
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<Operation>,
+    #[prost(message, repeated, tag = "3")]
+    failure: Vec<Operation>,
+}
+
+/// `etcdserverpb.Compare`.
+#[derive(Message)]
+struct Compare {
+    #[prost(int32, tag = "1")]
+    result: i32,
+    #[prost(int32, tag = "2")]
+    target: i32,
+    #[prost(bytes = "vec", tag = "3")]
+    key: Vec<u8>,
+    #[prost(int64, tag = "6")]
+    revision: i64,
+    #[prost(bytes = "vec", tag = "64")]
+    range_end: Vec<u8>,
+}
+
+/// `etcdserverpb.AlarmRequest`.
+#[derive(Message)]
+struct Alarm {
+    #[prost(int32, tag = "1")]
+    action: i32,
+}
