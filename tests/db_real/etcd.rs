@@ -207,7 +207,7 @@ impl Etcd {
         self.etcdctl(&["snapshot", "save", &to.display().to_string()]);
     }
 
-    fn etcdctl(&self, args: &[&str]) -> String {
+    pub fn etcdctl(&self, args: &[&str]) -> String {
         let done = Command::new(&self.binaries.etcdctl)
             .env("ETCDCTL_API", "3")
             .args(["--endpoints", &format!("127.0.0.1:{}", self.port)])
@@ -270,7 +270,7 @@ pub fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-fn free_port() -> u16 {
+pub fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()

@@ -4,13 +4,17 @@
 //! shapes that etcd made, and the same files damaged on purpose.
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
+#![allow(clippy::print_stdout, reason = "a longer run reports its figures")]
 
 mod agreement;
 mod damage;
 mod etcd;
 mod http;
 mod logs;
+mod lost_pages;
+mod lying_disk;
 mod matrix;
+mod nothing_lost;
 mod pages;
 mod raised;
 mod shapes;
