@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod crashes;
+mod lost_pages;
 mod operator;
 mod outage;
 mod platforms;

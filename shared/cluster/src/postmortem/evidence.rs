@@ -69,6 +69,9 @@ pub(super) fn is_sound(report: &DbReport) -> bool {
 }
 
 fn of_fault(fault: &Fault) -> String {
+    if !fault.has_offset() {
+        return fault.words.clone();
+    }
     let page = fault.page.map(|page| format!("page {page}, "));
     let bucket = fault.place.bucket.as_ref();
     let bucket = bucket.map(|name| format!(", bucket \"{name}\""));

@@ -5,7 +5,9 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use db_report::{CheckOptions, FileSource, InspectOptions, WalReport, check_source, inspect};
+use db_report::{
+    CheckOptions, FileSource, InspectOptions, WalReport, check_source, compare_with_log, inspect,
+};
 use diagnosis::model::{Assessment, Evidence};
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -125,12 +127,11 @@ pub(super) async fn read_remote(
     let mut limit = limit.unwrap_or(SSH_LIMIT_BYTES);
     let check = async {
         let database = fetch(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
-        let report = check_source(
+        let mut report = check_source(
             &database.as_slice(),
             CheckOptions::for_this_machine(),
             &|_| (),
         );
-        drop(database);
         if !is_sound(&report) {
             return Ok(of_database(&report));
         }
@@ -147,9 +148,14 @@ pub(super) async fn read_remote(
             limit = limit.saturating_sub(bytes.len() as u64);
             segments.insert(name, bytes);
         }
-        let faults = of_file_faults(WalReport::of_segments(&segments).faults.iter());
+        let log = WalReport::of_segments(&segments);
+        let open = |name: &str| Ok(segments.get(name).map(Vec::as_slice).unwrap_or_default());
+        compare_with_log(&database.as_slice(), &mut report, &log, open, &|_| ());
+        let faults = of_file_faults(log.faults.iter());
         Ok(if segments.is_empty() || faults.is_empty() {
             of_database(&report)
+        } else if !is_sound(&report) {
+            [of_database(&report), faults].concat()
         } else {
             faults
         })

@@ -180,3 +180,25 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     let found = check(u64::MAX).await.unwrap();
     assert!(found[0].contains(".wal, offset"), "{found:?}");
 }
+
+#[tokio::test]
+async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk() {
+    let dir = data_dir(|bytes| {
+        // This database belongs to the log. Pages 6 and 7 are the root of its bucket `key` in the
+        // last two transactions, and each loses the second of its two leaves.
+        *bytes = include_bytes!("../../../../tests/fixtures/db/etcd-3.5.1-db").to_vec();
+        for page in [6, 7] {
+            bytes[page * 4096 + 10] = 1;
+        }
+    });
+    let data = dir.path().display().to_string();
+    let wal = format!("{data}/member/wal");
+    let machine = crate::machine::local(&Default::default()).unwrap();
+    let in_memory = super::read::read_remote(machine.as_ref(), &data, &wal, None).await;
+    let dead = assessment(dir.path(), ProcessState::Exited, LOG);
+    let on_disk = std::thread::spawn(|| evidence(dead)).join().unwrap();
+    for found in [in_memory.unwrap(), on_disk].map(|found| found.join("\n")) {
+        assert!(found.contains("has lost its latest writes"), "{found}");
+        assert!(!found.contains("is sound"), "{found}");
+    }
+}

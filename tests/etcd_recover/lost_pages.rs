@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Members whose disks lost recent pages, although their trees are well formed and etcd starts.
+
+use std::fs;
+
+use lab::{PATIENCE, until};
+
+use crate::operator::etcdutl;
+use crate::outage::Outage;
+
+const PAGE_BYTES: usize = 4096;
+
+fn number<const BYTES: usize>(file: &[u8], at: usize) -> usize {
+    let mut bytes = [0; 8];
+    bytes[..BYTES].copy_from_slice(&file[at..at + BYTES]);
+    u64::from_le_bytes(bytes) as usize
+}
+
+/// Unlinks a leaf of the bucket `key` from the last branch page, as an earlier content of that page
+/// would. `leaves_after` is the number of leaves that follow it.
+fn unlink_leaf(outage: &Outage, node: usize, leaves_after: usize) {
+    let path = outage.lab.node(node).data_dir().join("member/snap/db");
+    let mut file = fs::read(&path).unwrap();
+    let count = |page: usize| number::<2>(&file, page + 10);
+    let element = |page: usize, index: usize| page + 16 + 16 * index;
+    let child = |page, index| number::<8>(&file, element(page, index) + 8) * PAGE_BYTES;
+    let is_branch = |page: usize| file[page + 8] == 1;
+    let metas = [0, PAGE_BYTES].into_iter();
+    let meta = metas.max_by_key(|meta| number::<8>(&file, meta + 64));
+    let root = number::<8>(&file, meta.unwrap() + 32) * PAGE_BYTES;
+    let leaves = match is_branch(root) {
+        true => (0..count(root)).map(|index| child(root, index)).collect(),
+        false => vec![root],
+    };
+    let name = leaves
+        .into_iter()
+        .flat_map(|leaf| (0..count(leaf)).map(move |index| element(leaf, index)))
+        .map(|element| element + number::<4>(&file, element + 4))
+        .find(|name| file[*name..].starts_with(b"key"));
+    let mut branch = number::<8>(&file, name.unwrap() + 3) * PAGE_BYTES;
+    while is_branch(child(branch, count(branch) - 1)) {
+        branch = child(branch, count(branch) - 1);
+    }
+    let kept = count(branch) - 1;
+    for at in (kept - leaves_after..kept).map(|index| element(branch, index)) {
+        file.copy_within(at + 16..at + 32, at);
+        // An element locates its key relative to itself.
+        let position = u32::try_from(number::<4>(&file, at) + 16).unwrap();
+        file[at..at + 4].copy_from_slice(&position.to_le_bytes());
+    }
+    file[branch + 10..branch + 12].copy_from_slice(&u16::try_from(kept).unwrap().to_le_bytes());
+    fs::write(path, file).unwrap();
+}
+
+#[test]
+fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
+    let outage = Outage::new();
+    let (lab, user) = (&outage.lab, &outage.user);
+    outage.writers(&[0, 1, 2]).stop();
+    let restart_damaged = |node: usize, leaves_after: usize| {
+        let etcdctl = || lab.etcdctl_on([lab.node(node)]);
+        let wait_for_read = || {
+            let read = || etcdctl().args(["get", "x"]).ok();
+            until("a read", PATIENCE, || {
+                read().map_err(|error| error.to_string())
+            })
+            .unwrap();
+        };
+        wait_for_read();
+        // A snapshot makes the member commit, so that no replay can bring the records back.
+        let snapshot = user.home.path().join("snapshot.db");
+        etcdctl()
+            .args(["snapshot", "save"])
+            .arg(snapshot)
+            .ok()
+            .unwrap();
+        outage.kill(&[node]);
+        unlink_leaf(&outage, node, leaves_after);
+        lab.node(node).start_etcd().unwrap();
+        wait_for_read();
+    };
+    let assert_health_blames = |node: usize, id: &str| {
+        let report = user.health();
+        assert_ne!(report["verdict"], "healthy", "{report:#}");
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        let finding = findings.find(|finding| finding["id"] == id);
+        let name = finding.map(|finding| &finding["subject"]["name"]);
+        assert_eq!(name, Some(&outage.name(node).into()), "{report:#}");
+    };
+    let leader = lab.leader().unwrap();
+    let (with_gap, without_end) = ((leader + 1) % 3, (leader + 2) % 3);
+
+    restart_damaged(without_end, 0);
+    restart_damaged(with_gap, 3);
+    assert_health_blames(with_gap, "hash-mismatch");
+
+    outage.kill(&[0, 1, 2]);
+    let words = ["recover", "--dry-run", "-ojson", &etcdutl()];
+    let plan = user.expect(&words, 4, "recover-plan").json();
+    assert_eq!(plan["candidates"][leader]["is_intact"], true);
+    for (node, fault) in [
+        (with_gap, "revisions missing"),
+        (without_end, "applied write missing"),
+    ] {
+        let member = &plan["candidates"][node];
+        assert!(member["is_intact"] == false && member["database"].is_null());
+        assert!(member["problems"].to_string().contains(fault), "{member}");
+    }
+    let source = format!("on the database of {}", outage.name(leader));
+    assert!(plan["source"].as_str().unwrap().ends_with(&source));
+}
