@@ -80,14 +80,14 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     })
 }
 
-/// A data dir with the database of a fixture, changed.
+/// A data directory with the fixtures' log and the database that belongs to it, changed.
 fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
     let member = dir.path().join("member");
     fs::create_dir_all(member.join("snap")).unwrap();
     fs::create_dir_all(member.join("wal")).unwrap();
-    let mut bytes = fs::read(fixtures.join("etcd-3.4.23-db")).unwrap();
+    let mut bytes = fs::read(fixtures.join("etcd-3.5.1-db")).unwrap();
     change(&mut bytes);
     fs::write(member.join("snap/db"), bytes).unwrap();
     let wal = "0000000000000000-0000000000000000.wal";
@@ -184,9 +184,8 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
 #[tokio::test]
 async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk() {
     let dir = data_dir(|bytes| {
-        // This database belongs to the log. Pages 6 and 7 are the root of its bucket `key` in the
-        // last two transactions, and each loses the second of its two leaves.
-        *bytes = include_bytes!("../../../../tests/fixtures/db/etcd-3.5.1-db").to_vec();
+        // Pages 6 and 7 are the root of the bucket `key` in the last two transactions. Each loses
+        // the second of its two leaves.
         for page in [6, 7] {
             bytes[page * 4096 + 10] = 1;
         }
