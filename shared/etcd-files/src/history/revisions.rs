@@ -27,7 +27,7 @@ fn find(ground: &Ground<'_>, content: &KeyContent) -> Option<FaultKind> {
     if last_revision >= compact_revision {
         return None;
     }
-    // An early end is not enough for a verdict. Before 3.5.16, a compaction also removes a deletion
+    // An early end is not enough for a verdict. In older releases, a compaction removes a deletion
     // at its own revision, and that can be the last write. But it keeps a record of each key that
     // exists at that revision, so the tree cannot end before such a key was written.
     let mut is_proved = false;
