@@ -80,14 +80,14 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     })
 }
 
-/// A data dir with the database of a fixture, changed.
+/// A data directory with the fixtures' log and the database that belongs to it, changed.
 fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
     let member = dir.path().join("member");
     fs::create_dir_all(member.join("snap")).unwrap();
     fs::create_dir_all(member.join("wal")).unwrap();
-    let mut bytes = fs::read(fixtures.join("etcd-3.4.23-db")).unwrap();
+    let mut bytes = fs::read(fixtures.join("etcd-3.5.1-db")).unwrap();
     change(&mut bytes);
     fs::write(member.join("snap/db"), bytes).unwrap();
     let wal = "0000000000000000-0000000000000000.wal";
@@ -179,4 +179,25 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     fs::write(segment, bytes).unwrap();
     let found = check(u64::MAX).await.unwrap();
     assert!(found[0].contains(".wal, offset"), "{found:?}");
+}
+
+#[tokio::test]
+async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk() {
+    let dir = data_dir(|bytes| {
+        // Pages 6 and 7 are the root of the bucket `key` in the last two transactions. Each loses
+        // the second of its two leaves.
+        for page in [6, 7] {
+            bytes[page * 4096 + 10] = 1;
+        }
+    });
+    let data = dir.path().display().to_string();
+    let wal = format!("{data}/member/wal");
+    let machine = crate::machine::local(&Default::default()).unwrap();
+    let in_memory = super::read::read_remote(machine.as_ref(), &data, &wal, None).await;
+    let dead = assessment(dir.path(), ProcessState::Exited, LOG);
+    let on_disk = std::thread::spawn(|| evidence(dead)).join().unwrap();
+    for found in [in_memory.unwrap(), on_disk].map(|found| found.join("\n")) {
+        assert!(found.contains("has lost its latest writes"), "{found}");
+        assert!(!found.contains("is sound"), "{found}");
+    }
 }

@@ -11,6 +11,7 @@ mod identity;
 mod record;
 mod replay;
 mod report;
+mod requests;
 mod scan;
 mod segment;
 
@@ -22,5 +23,6 @@ pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of}
 pub(crate) use record::{ConfStateMessage, RecordKind};
 pub use replay::{ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};
+pub(crate) use requests::{Request, Write, read_requests};
 pub use scan::WalScan;
 pub use segment::segment_name;
