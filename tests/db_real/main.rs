@@ -9,6 +9,7 @@
 mod agreement;
 mod damage;
 mod etcd;
+mod history;
 mod http;
 mod logs;
 mod lost_pages;

@@ -92,6 +92,7 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
     let (with_gap, without_end) = ((leader + 1) % 3, (leader + 2) % 3);
 
     restart_damaged(without_end, 0);
+    assert_health_blames(without_end, "revision-mismatch");
     restart_damaged(with_gap, 3);
     assert_health_blames(with_gap, "hash-mismatch");
 

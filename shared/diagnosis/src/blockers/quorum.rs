@@ -119,10 +119,12 @@ impl ClusterView<'_> {
         if is_incomplete && !needs_check {
             text += " If the members cannot be brought back, recover the cluster.";
         }
+        // The dry run copies files, so a cheaper check comes first if it could show more.
+        let is_unseen = down.clone().any(|m| m.seen.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
         let commands = paused
             .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
-            .chain((!needs_check).then(|| run.next_health_command()))
+            .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
             .chain((needs_check || is_incomplete).then(|| self.recover_command()))
             .collect();
         Remedy { text, commands }

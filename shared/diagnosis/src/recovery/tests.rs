@@ -223,3 +223,46 @@ fn files_of_two_clusters_and_an_unattributed_corrupt_alarm_are_refused() {
     evidence.candidates[1].cluster_id = Some(ClusterId(2));
     assert_eq!(blocker(&evidence), Some(RefusalId::ClustersDiffer));
 }
+
+#[test]
+fn releases_that_lose_writes_in_a_crash_prove_nothing() {
+    let on = |minor, patch| Candidate {
+        version: Some(Version::new(3, minor, patch)),
+        ..member(2, 50, Some(40))
+    };
+    let reason = Uncertainty::UnsafeRelease(vec!["a".to_owned()]);
+    let unsafe_release = Loss::Unknown { reason };
+    for (alone, expected) in [
+        (on(4, 20), &unsafe_release),
+        (on(5, 4), &unsafe_release),
+        (on(4, 21), &Loss::None),
+        (on(5, 5), &Loss::None),
+    ] {
+        assert_eq!(&loss(&cluster([alone])), expected);
+    }
+    for (base, expected) in [(on(5, 2), &unsafe_release), (on(5, 3), &Loss::None)] {
+        let evidence = cluster([base, member(2, 50, None), unreachable()]);
+        assert_eq!(&loss(&evidence), expected);
+    }
+}
+
+#[test]
+fn a_member_that_does_not_sync_proves_nothing() {
+    let survey = Survey {
+        members: vec![MemberFacts {
+            name: "a".to_owned(),
+            skips_fsync: true,
+            ..MemberFacts::default()
+        }],
+        ..Survey::default()
+    };
+    let evidence = Evidence {
+        doubt: survey.evidence().doubt,
+        ..cluster([member(2, 50, Some(40))])
+    };
+    assert!(
+        loss(&evidence)
+            .to_string()
+            .ends_with("--unsafe-no-fsync: a.")
+    );
+}

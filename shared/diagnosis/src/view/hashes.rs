@@ -83,12 +83,16 @@ impl ClusterView<'_> {
     pub(crate) fn data_is_equal(&self) -> bool {
         let groups = self.compare_hashes(|_| true).groups;
         matches!(&groups[..], [(_, equal)] if equal.len() == self.quorum.voters)
+            && self.voters().all(|m| self.voters_ahead_of(m).is_empty())
     }
 
     /// Whether a member's data differs from a quorum's, or etcd has marked it as corrupt.
     pub fn has_wrong_data(&self, member_id: MemberId) -> bool {
         let (minority, kind) = (self.compare_hashes(|_| true).minority, AlarmKind::Corrupt);
         minority.iter().any(|m| m.id() == member_id)
+            || self
+                .own()
+                .any(|m| m.id() == member_id && self.has_lost_writes(m))
             || self.alarms().contains(&Alarm { member_id, kind })
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod health;
 mod identity;
 pub(crate) mod log_reading;
 mod quorum;
+mod revisions;
 mod started_over;
 
 use std::cell::OnceCell;

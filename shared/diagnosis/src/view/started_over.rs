@@ -8,10 +8,9 @@
 use super::{ClusterView, MemberView};
 use crate::model::ProcessState;
 
-/// A revision can be this far ahead after an ordinary corruption, such as a repeated entry.
+/// A revision can be this far ahead after an ordinary corruption, such as a repeated entry. In a
+/// young cluster, the margin is a tenth of the revision.
 const REPEATED_WRITES: i64 = 10;
-/// A busy member can apply this many writes between reading its index and its revision.
-const WRITES_IN_FLIGHT: i64 = 1000;
 
 impl ClusterView<'_> {
     /// What shows that this member may have data that the quorum has lost.
@@ -46,34 +45,21 @@ impl ClusterView<'_> {
             .then(|| format!("{} has never joined the running cluster", member.label()))
     }
 
-    /// An entry raises the revision by at most one, so lag does not explain a larger difference.
     fn further_ahead(&self, member: &MemberView<'_>) -> Option<String> {
-        let own = member.seen.status.value().filter(|_| member.is_own)?;
-        let minority = self.compare_hashes(|_| true).minority;
-        let margin = match minority.iter().any(|other| other.id() == member.id()) {
-            true => REPEATED_WRITES.min(own.header.revision / REPEATED_WRITES),
-            false => WRITES_IN_FLIGHT,
+        let is_behind = |other: &&MemberView<'_>| {
+            let ahead = self.voters_ahead_of(other);
+            ahead.iter().any(|one| one.id() == member.id())
         };
-        let others = self.own().filter(|other| other.is_voter());
-        let behind = others.filter_map(|other| {
-            let status = other.seen.status.value()?;
-            let lag = own
-                .raft_applied_index
-                .saturating_sub(status.raft_applied_index);
-            let expected = status.header.revision.saturating_add_unsigned(lag);
-            // etcd 3.3 reports no applied index.
-            (status.raft_applied_index > 0 && own.header.revision > expected.saturating_add(margin))
-                .then_some(status.header.revision)
-        });
-        let behind: Vec<_> = behind.collect();
-        let highest = behind.iter().max()?;
-        (behind.len() >= self.quorum.quorum).then(|| {
-            format!(
-                "{} is at revision {}, but the majority is only at revision {highest}",
-                member.label(),
-                own.header.revision
-            )
-        })
+        let (own, majority) = (member.revision()?, self.majority_revision()?);
+        let margin = REPEATED_WRITES.min(own / REPEATED_WRITES);
+        (own.saturating_sub(majority) > margin
+            && self.voters().filter(is_behind).count() >= self.quorum.quorum)
+            .then(|| {
+                format!(
+                    "{} is at revision {own}, but the majority is only at revision {majority}",
+                    member.label()
+                )
+            })
     }
 }
 

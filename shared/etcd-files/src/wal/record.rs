@@ -45,6 +45,19 @@ pub(crate) struct Entry {
     pub(crate) index: u64,
 }
 
+/// `raftpb.Entry`.
+#[derive(Message)]
+pub(crate) struct FullEntry {
+    #[prost(int32, tag = "1")]
+    pub(crate) kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub(crate) term: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    pub(crate) data: Vec<u8>,
+}
+
 /// `raftpb.HardState`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct State {

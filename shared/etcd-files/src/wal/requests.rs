@@ -5,7 +5,7 @@
 use prost::Message;
 
 use super::frame::{Frame, frame_at};
-use super::record::RecordKind;
+use super::record::{FullEntry, RecordKind};
 use crate::source::Source;
 use crate::window::Window;
 
@@ -78,7 +78,7 @@ pub(crate) fn read_requests(
         if record.known_kind() != Some(RecordKind::Entry) {
             continue;
         }
-        let entry = Entry::decode(record.data()).ok()?;
+        let entry = FullEntry::decode(record.data()).ok()?;
         if entry.index > after {
             // A request of the v2 API has another format and writes no record.
             let request = RaftRequest::decode(entry.data.as_slice()).ok();
@@ -165,17 +165,6 @@ const ENTRY_NORMAL: i32 = 0;
 const COMPARE_EQUAL: i32 = 0;
 const COMPARE_MOD_REVISION: i32 = 2;
 const ALARM_DEACTIVATE: i32 = 2;
-
-/// `raftpb.Entry`.
-#[derive(Message)]
-struct Entry {
-    #[prost(int32, tag = "1")]
-    kind: i32,
-    #[prost(uint64, tag = "3")]
-    index: u64,
-    #[prost(bytes = "vec", tag = "4")]
-    data: Vec<u8>,
-}
 
 /// `etcdserverpb.InternalRaftRequest`.
 #[derive(Message)]

@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::frame::{Frame, frame_at};
 use super::history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
-use super::record::{RecordKind, SnapshotRecord, State};
+use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, WalReport};
 use super::segment::segment_name;
 use crate::source::FileSource;
@@ -63,7 +63,7 @@ impl WalScan {
             };
             (offset, self.crc) = (next, record.crc);
             match record.known_kind() {
-                Some(RecordKind::Entry) => self.add_entry(&Entry::decode(record.data())?)?,
+                Some(RecordKind::Entry) => self.add_entry(&FullEntry::decode(record.data())?)?,
                 Some(RecordKind::State) => {
                     let State { term, vote, commit } = State::decode(record.data())?;
                     let is_for_another = vote != 0 && vote != owner;
@@ -79,7 +79,7 @@ impl WalScan {
         Ok(())
     }
 
-    fn add_entry(&mut self, entry: &Entry) -> io::Result<()> {
+    fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let mut change = None;
         let (mut kind, started) = if entry.kind == ENTRY_CONF_CHANGE {
@@ -106,19 +106,6 @@ impl WalScan {
         }
         Ok(())
     }
-}
-
-/// `raftpb.Entry`.
-#[derive(Message)]
-struct Entry {
-    #[prost(int32, tag = "1")]
-    kind: i32,
-    #[prost(uint64, tag = "2")]
-    term: u64,
-    #[prost(uint64, tag = "3")]
-    index: u64,
-    #[prost(bytes = "vec", tag = "4")]
-    data: Vec<u8>,
 }
 
 /// `raftpb.ConfChange`.

@@ -9,6 +9,7 @@ pub(crate) const FAMILY: Family = Family {
     name: "consistency",
     rules: &[
         HASH,
+        REVISION,
         NOT_COMPARED,
         NO_LEADER,
         LEADERS,
@@ -38,6 +39,20 @@ pub(crate) const HASH: Rule = Rule {
     meaning: "Clients read different data depending on the member. etcd does not repair this.",
     remedy: "Save a snapshot of each member. Stop the members in the minority, then replace them. \
              Without a majority, compare the snapshots before you remove anything.",
+    reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
+};
+const REVISION: Rule = Rule {
+    id: "revision-mismatch",
+    title: "a member has applied the same entries but has a lower revision",
+    severity: Severity::Critical,
+    rank: rank::ROOT - 1,
+    condition: "the member's revision is lower than another voter's by more than the number of \
+                entries that it has yet to apply",
+    authority: "etcd (each raft entry raises the revision by at most one)",
+    meaning: "A disk lost writes, or a member applied entries twice. Clients read different data \
+              depending on the member. etcd does not repair this.",
+    remedy: "Save a snapshot of each member. Replace a member that is behind a majority. \
+             Otherwise, compare the snapshots before you remove anything.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
 const NOT_COMPARED: Rule = Rule {
@@ -116,6 +131,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     leaders(view, findings);
     findings.extend(terms(view));
     for member in view.own() {
+        findings.extend(revision(view, member));
         if let Some(status) = member.seen.status.value() {
             findings.extend(raft_lag(view, member, status));
             findings.extend(applied_lag(member, status));
@@ -157,6 +173,30 @@ fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
                 .filter(|m| m.is_own)
                 .flat_map(|m| run.backup(m.seen)),
         ),
+    })
+}
+
+fn revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let ahead = view.voters_ahead_of(member);
+    let minority = view.compare_hashes(|_| true).minority;
+    // Another rule reports a member that is ahead of the whole majority.
+    if ahead.iter().all(|other| view.outvoted(other).is_some())
+        || minority.iter().any(|m| m.id() == member.id())
+    {
+        return None;
+    }
+    let cause = format!("it lacks revisions that {} reached", labels(ahead.clone()));
+    let mut finding = REVISION.finding(member.subject(), cause);
+    for one in std::iter::once(member).chain(ahead) {
+        let status = one.seen.status.value()?;
+        let (revision, applied) = (status.header.revision, status.raft_applied_index);
+        let text = format!("revision {revision}, applied index {applied}");
+        finding = finding.shown_by(format!("status of {}", one.label()), text);
+    }
+    let finding = finding.with_commands(view.commands().backup(member.seen));
+    Some(match view.has_lost_writes(member) {
+        true => view.advise_replacement(finding, member),
+        false => finding,
     })
 }
 

@@ -45,6 +45,27 @@ fn the_minority_of_differing_hashes_is_named() {
 }
 
 #[test]
+fn a_lower_revision_is_a_loss_unless_pending_entries_explain_it() {
+    let with_pending = |pending: u64| {
+        let mut observation = cluster(3);
+        for ahead in [1, 2] {
+            set_status(&mut observation, ahead, |status| {
+                status.header.revision += 5
+            });
+        }
+        set_status(&mut observation, 3, |status| {
+            status.raft_applied_index -= pending
+        });
+        findings(observation)
+    };
+    assert_eq!(with_pending(5), []);
+    let finding = &with_pending(4)[0];
+    assert_eq!(finding.id, "revision-mismatch");
+    let mut commands = finding.remedy.commands.iter();
+    assert!(commands.any(|command| command.contains("etcd-replace node")));
+}
+
+#[test]
 fn without_a_majority_nobody_is_blamed() {
     let finding = &findings(with_hashes(3, &[(2, 6), (3, 7)]))[0];
     assert_eq!(finding.subject, Subject::Cluster);

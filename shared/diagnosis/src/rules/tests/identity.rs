@@ -271,3 +271,29 @@ fn a_lone_first_member_beside_a_silent_former_member_may_have_started_over() {
     assert_eq!(ids(&assessment)[0], "split-cluster");
     assert!(assessment.summary.ends_with("the data is on etcd-n2"));
 }
+
+#[test]
+fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replaced() {
+    let mut never_joined = cluster(3);
+    let member = at(&mut never_joined, 3);
+    member.listed.as_mut().unwrap().client_urls.clear();
+    silence(member, crate::model::ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+
+    let mut ahead = cluster(3);
+    let member = at(&mut ahead, 3);
+    let mut far = status(3);
+    far.header.revision += 5000;
+    member.linearizable_read = answered(crate::model::ReadProbe { header: far.header });
+    member.status = answered(far);
+
+    for observation in [never_joined, ahead] {
+        let found = findings(observation);
+        assert_eq!(found[0].id, "majority-started-over");
+        let commands: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
+        assert!(
+            matches!(commands[..], [only] if only.contains("recover --dry-run")),
+            "{commands:?}"
+        );
+    }
+}

@@ -84,11 +84,13 @@ fn a_second_broken_member_forbids_the_replacement() {
     let found = findings(observation);
     assert_eq!(found[0].id, "quorum-lost");
     // The stopped one first; starting the damaged one is in vain.
-    assert!(found[0].remedy.text.contains("Bring back etcd-n3 with"));
-    assert_eq!(
-        found[0].remedy.commands[0],
-        "docker -H ssh://root@10.0.0.3 start etcd"
+    assert!(
+        found[0]
+            .remedy
+            .text
+            .contains("Check the files of etcd-n3 before")
     );
+    assert!(found[0].remedy.commands[0].contains("recover --dry-run"));
     let damaged = found.iter().find(|f| f.id == "db-multiref").unwrap();
     assert!(damaged.remedy.commands.is_empty());
     assert!(

@@ -73,17 +73,11 @@ fn two_members_stopped_is_quorum_lost_and_no_replacement_is_advised() {
         (top.id.as_str(), top.severity),
         ("quorum-lost", Severity::Critical)
     );
-    assert!(top.remedy.text.contains("Bring back etcd-n2, etcd-n3 with"));
-    assert_eq!(
-        top.remedy.commands.first().map(String::as_str),
-        Some("docker -H ssh://root@10.0.0.2 start etcd")
-    );
-    let replaces = assessment
-        .findings
-        .iter()
-        .flat_map(|f| &f.remedy.commands)
-        .any(|c| c.contains("etcd-replace"));
-    assert!(!replaces);
+    assert!(top.remedy.text.contains("files of etcd-n2, etcd-n3 before"));
+    assert!(top.remedy.commands[0].starts_with("kubectl etcd-replace recover --dry-run"));
+    // Only their files show whether they were wiped.
+    let mut commands = assessment.findings.iter().flat_map(|f| &f.remedy.commands);
+    assert!(!commands.any(|c| c.contains("etcd-replace node") || c.contains(" start ")));
 }
 
 #[test]
@@ -229,7 +223,7 @@ fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
         .iter()
         .find(|f| f.subject.to_string() == "member etcd-n1");
     assert!(survivor.unwrap().title.contains("waiting for a quorum"));
-    for wrong in ["Bring back", "force-new-cluster"] {
+    for wrong in ["Check the files", "force-new-cluster"] {
         assert!(!format!("{found:?}").contains(wrong), "{found:?}");
     }
 }
@@ -351,7 +345,7 @@ fn with_only_a_kubeconfig_the_next_check_uses_ssh_and_the_running_member_is_left
     silence(at(&mut observation, 1), ProbeErrorKind::ClientCertificate);
     let remedy = findings(observation).remove(0).remedy;
     assert!(
-        remedy.text.contains("Bring back etcd-n2, etcd-n3 with"),
+        remedy.text.contains("files of etcd-n2, etcd-n3 before"),
         "{remedy:?}"
     );
     assert_eq!(remedy.commands[0], "kubectl etcd-health --ssh '{address}'");

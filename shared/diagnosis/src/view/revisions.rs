@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether a member has applied the same entries as the others but reached a lower revision.
+//! HashKV cannot show that, because it is compared at a revision that all members have.
+
+use super::{ClusterView, MemberView};
+use crate::model::{Probe, ProbeErrorKind};
+
+impl ClusterView<'_> {
+    /// The voters whose revision `member` cannot reach by applying the entries that they have.
+    pub(crate) fn voters_ahead_of(&self, member: &MemberView<'_>) -> Vec<&MemberView<'_>> {
+        let others = self.voters().filter(|other| other.is_own && member.is_own);
+        others
+            .filter(|other| is_behind(member, other) == Some(true))
+            .collect()
+    }
+
+    /// Whether a quorum has writes that `member` has lost.
+    pub(crate) fn has_lost_writes(&self, member: &MemberView<'_>) -> bool {
+        self.voters_ahead_of(member).len() >= self.quorum.quorum.max(1)
+    }
+}
+
+/// The members answer at different times, so this compares bounds. An entry raises the revision by
+/// at most one, and etcd reads a status's revision before its raft indexes.
+fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
+    let (own, theirs) = (member.seen.status.value()?, other.seen.status.value()?);
+    let revision = match &member.seen.hash_kv {
+        // The hash is requested after the status, so its header includes every applied entry.
+        Probe::Answered { value, .. } => value.header.revision.max(own.header.revision),
+        // A member that lost everything after a compaction restarts at the compact revision.
+        Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => own.header.revision,
+        _ => return None,
+    };
+    let pending = i64::try_from(theirs.raft_index.saturating_sub(own.raft_applied_index)).ok()?;
+    let is_same_log = own.leader.0 != 0 && own.leader == theirs.leader;
+    Some(is_same_log && revision.saturating_add(pending) < theirs.header.revision)
+}

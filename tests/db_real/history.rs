@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The history that is read from the logs of real etcd releases.
+
+use std::path::Path;
+
+use etcd_files::{ChangeKind, EntryKind, WalHistory, WalScan, check_wal};
+
+use crate::etcd::{Etcd, RELEASES};
+
+fn history(data: &Path) -> (WalHistory, u64) {
+    let directory = data.join("member/wal");
+    let report = check_wal(&directory, None, &|_| {}).unwrap();
+    let scan = WalScan::read(&directory, &report).unwrap();
+    assert_eq!(Some(scan.history.end()), report.last_entry);
+    (scan.history, report.identity.unwrap().member_id)
+}
+
+#[test]
+fn etcds_own_requests_are_told_from_writes_and_a_forced_removal_from_a_requested_one() {
+    for release in RELEASES {
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("data");
+        let etcd = Etcd::start(release, &data, &[]);
+        etcd.etcdctl(&["alarm", "list"]);
+        etcd.stop();
+        let (unused, id) = history(&data);
+        assert_eq!(unused.first_start(id), Some(2), "{release}");
+        assert!(unused.has_caught_up() && !unused.has_writes(), "{release}");
+
+        let etcd = Etcd::start(release, &data, &[]);
+        etcd.put("key", b"value");
+        let add = ["member", "add", "m2", "--peer-urls=http://127.0.0.1:9"];
+        let added = etcd.etcdctl(&[&add[..], &["--learner"]].concat());
+        etcd.etcdctl(&["member", "remove", added.split_whitespace().nth(1).unwrap()]);
+        etcd.etcdctl(&add);
+        etcd.stop();
+        Etcd::start(release, &data, &["--force-new-cluster"]).stop();
+        let (used, _) = history(&data);
+        let writes = used.entries().filter(|(_, e)| e.kind == EntryKind::Write);
+        assert_eq!(writes.count(), 1, "{release}");
+        let changes: Vec<_> = used.member_changes().iter().map(|c| c.kind).collect();
+        let expected = [
+            ChangeKind::AddVoter,
+            ChangeKind::AddLearner,
+            ChangeKind::Remove,
+            ChangeKind::AddVoter,
+            ChangeKind::ForcedRemove,
+        ];
+        assert_eq!(changes, expected, "{release}");
+    }
+}
