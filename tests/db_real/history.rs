@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use etcd_files::{ChangeKind, EntryKind, WalHistory, WalScan, check_wal};
+use serde_json::json;
 
 use crate::etcd::{Etcd, RELEASES};
 
@@ -30,10 +31,12 @@ fn etcds_own_requests_are_told_from_writes_and_a_forced_removal_from_a_requested
 
         let etcd = Etcd::start(release, &data, &[]);
         etcd.put("key", b"value");
-        let add = ["member", "add", "m2", "--peer-urls=http://127.0.0.1:9"];
-        let added = etcd.etcdctl(&[&add[..], &["--learner"]].concat());
-        etcd.etcdctl(&["member", "remove", added.split_whitespace().nth(1).unwrap()]);
-        etcd.etcdctl(&add);
+        let add = |is_learner: bool| {
+            let member = json!({ "peerURLs": ["http://127.0.0.1:9"], "isLearner": is_learner });
+            etcd.call("/v3/cluster/member/add", &member)["member"]["ID"].take()
+        };
+        etcd.call("/v3/cluster/member/remove", &json!({ "ID": add(true) }));
+        add(false);
         etcd.stop();
         Etcd::start(release, &data, &["--force-new-cluster"]).stop();
         let (used, _) = history(&data);
