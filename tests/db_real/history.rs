@@ -7,7 +7,7 @@ use std::path::Path;
 use etcd_files::{ChangeKind, EntryKind, WalHistory, WalScan, check_wal};
 use serde_json::json;
 
-use crate::etcd::{Etcd, RELEASES};
+use crate::etcd::{Etcd, RELEASES, free_port};
 
 fn history(data: &Path) -> (WalHistory, u64) {
     let directory = data.join("member/wal");
@@ -32,7 +32,9 @@ fn etcds_own_requests_are_told_from_writes_and_a_forced_removal_from_a_requested
         let etcd = Etcd::start(release, &data, &[]);
         etcd.put("key", b"value");
         let add = |is_learner: bool| {
-            let member = json!({ "peerURLs": ["http://127.0.0.1:9"], "isLearner": is_learner });
+            // Within one second, the same URL would give the removed member's id again.
+            let url = format!("http://127.0.0.1:{}", free_port());
+            let member = json!({ "peerURLs": [url], "isLearner": is_learner });
             etcd.call("/v3/cluster/member/add", &member)["member"]["ID"].take()
         };
         etcd.call("/v3/cluster/member/remove", &json!({ "ID": add(true) }));

@@ -244,18 +244,18 @@ refusals! {
         "A recovery stops every member. A replacement repairs the cluster while it keeps running.";
     MembersIntact "members-intact":
         "enough members for a quorum have intact data",
-        "Starting or reconnecting them restores the quorum and loses nothing.";
+        "Starting or reconnecting them restores the quorum without a recovery.";
     OldMajorityMayLive "old-majority-may-live":
         "the unreachable members could form a quorum",
         "Two clusters would accept writes at the same time.";
     ClustersDiffer "clusters-differ":
-        "the members' files or the snapshot belong to different clusters",
+        "the members' files or the snapshot belong to different clusters or histories",
         "Their terms and indexes cannot be compared, so the wrong data could be restored.";
     NoSource "no-source":
         "no database or log can be trusted as the source of a recovery",
         "The new cluster would start with damaged or incomplete data.";
     NewerDataExists "newer-data-exists":
-        "a member has newer data than the source of the recovery",
+        "a member has data that the source of the recovery does not contain",
         "Acknowledged writes could be lost.";
     NoRestoreTool "no-restore-tool":
         "the node has no suitable etcd or etcdutl binary",
