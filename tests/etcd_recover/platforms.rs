@@ -3,6 +3,7 @@
 //! Members that systemd or a kubelet manages, over ssh.
 
 use std::fs;
+use std::path::Path;
 
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, until};
@@ -13,6 +14,17 @@ use crate::outage::{missing, start_writers};
 pub fn operator(lab: &ServiceLab) -> Operator {
     let ssh = lab.search_path().split(':').next().unwrap().into();
     Operator::new(vec![format!("--ssh=ubuntu@{}", lab.node(0).address)], ssh)
+}
+
+/// Takes the first member's key away for one recovery.
+fn fail_to_start_and_roll_back(user: &Operator, key: &Path) {
+    fs::rename(key, key.with_extension("away")).unwrap();
+    let recover = ["recover", "--yes", &etcdutl()];
+    user.expect(&recover, 3, "would-fail");
+    let insisting = [&recover[..], &["--even-if-would-fail", "--wait=30s"]].concat();
+    user.expect(&insisting, 1, "To roll it back");
+    user.expect(&["rollback", "--yes"], 0, "rolled back");
+    fs::rename(key.with_extension("away"), key).unwrap();
 }
 
 /// The first member runs as the user `etcd`, the second beside an events cluster, and the third
@@ -32,6 +44,10 @@ pub fn systemd() {
     let recover = ["recover", "--yes", &etcdutl()];
     user.kill_at(&recover, &step("choose", false));
     user.expect(&["rollback", "--yes"], 0, "rolled back");
+    let key = lab.node(0).host_path("/etc/etcd/pki/member-key.pem");
+    fail_to_start_and_roll_back(&user, &key);
+    lab.shell(0, "systemctl restart --no-block etcd").unwrap();
+    let recover = [&recover[..], &["--even-if-would-fail"]].concat();
     user.kill_at(&recover, &step("replay", false));
     lab.power_cycle(0).unwrap();
     assert!(
@@ -107,7 +123,14 @@ pub fn kubeadm() {
             .unwrap();
     }
     let keys = writers.stop().acknowledged;
-    user.kill_at(&["recover", "--yes", &etcdutl()], &step("restore", false));
+    let manifest = lab.node(0).host_path("/etc/kubernetes/manifests/etcd.yaml");
+    let original = fs::read(&manifest).unwrap();
+    let key = lab.node(0).host_path("/etc/kubernetes/pki/etcd/peer.key");
+    fail_to_start_and_roll_back(&user, &key);
+    assert!(fs::read(&manifest).unwrap() == original);
+
+    let recover = ["recover", "--yes", "--even-if-would-fail", &etcdutl()];
+    user.kill_at(&recover, &step("restore", false));
     user.expect(&["resume"], 0, NO_LOSS);
     lab.assert_consistent();
     for node in lab.members() {

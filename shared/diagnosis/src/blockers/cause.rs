@@ -49,7 +49,10 @@ fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let process = member.seen.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     let start = view.commands().start_command(process);
-    refusal.commands.splice(..0, start.filter(|_| is_stopped));
+    refusal.commands.splice(
+        ..0,
+        start.filter(|_| is_stopped && view.may_start_members()),
+    );
     Some(refusal)
 }
 

@@ -27,6 +27,12 @@ impl ClusterView<'_> {
         self.voters().any(|member| self.outvoted(member).is_some())
     }
 
+    /// Whether a stopped member can be started without a look at its files. While others have a
+    /// quorum, it cannot outvote them, even if it was wiped.
+    pub(crate) fn may_start_members(&self) -> bool {
+        self.quorum_holds() || self.is_slow()
+    }
+
     /// The highest revision that a quorum has reached.
     pub(crate) fn majority_revision(&self) -> Option<i64> {
         let voters = self.own().filter(|member| member.is_voter());

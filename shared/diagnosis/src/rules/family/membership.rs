@@ -172,7 +172,9 @@ fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
-    let may_be_majority = unmatched.clone().count() >= view.quorum.voters;
+    // A recovery leaves destroyed machines out on purpose, and never starts with empty data.
+    let is_recovered = view.revision() >= Some(crate::recovery::REVISION_BUMP);
+    let may_be_majority = !is_recovered && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
         // A restarted member behaves like this for as long as it has no quorum.
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];

@@ -238,11 +238,11 @@ fn state(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // With a quorum, a member that was wiped cannot outvote the others.
-    if is_down && view.quorum_is_lost() && !process.config.is_true("force-new-cluster") {
-        return Some(finding.remedied(
-            "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
-        ));
+    if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
+        return Some(finding.remedied(match view.quorum_is_lost() {
+            true => "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
+            false => "Check its log to see why it stopped. Start it only if it still has its data, because no quorum is known that would keep it from starting over. `kubectl etcd-health db DIRECTORY` shows its revision.",
+        }));
     }
     Some(finding.with_commands(command))
 }
