@@ -32,6 +32,7 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("lost-first", false, scenarios::first_member_lost),
     ("lost-second", false, mistakes::second_voter_lost),
     ("missing-segment", false, mistakes::missing_segment),
+    ("foreign-snapshot", false, mistakes::foreign_snapshot),
     ("moved-member", false, mistakes::moved_member),
     ("full-disk", false, scenarios::full_disk),
     ("ssh", false, scenarios::over_ssh),

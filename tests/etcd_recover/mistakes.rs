@@ -186,6 +186,17 @@ pub fn second_voter_lost() {
     outage.assert_recovered(&[0, 2], &keys);
 }
 
+/// A backup of another cluster is refused, although its members are then probed like our own.
+pub fn foreign_snapshot() {
+    let (outage, other) = (Outage::new(), Outage::new());
+    let backup = other.backup();
+    outage.kill(&[0, 1, 2]);
+    let recover = ["recover", "--yes", "--snapshot", &backup];
+    outage
+        .user
+        .expect(&recover, 3, "belongs to another cluster");
+}
+
 /// The newest segment and the database of one member were moved away, and another member is behind.
 pub fn missing_segment() {
     let outage = Outage::new();

@@ -57,7 +57,7 @@ struct Round {
 
 fn round(seed: u64) -> String {
     let release = ["3.4.23", "3.5.30"][seed as usize / 15 % 2];
-    let mut spec = LabSpec::named(&format!("mistakes-{}", &release[2..3]));
+    let mut spec = LabSpec::named(format!("mistakes-{}", &release[2..3]));
     for (flag, value) in [("heartbeat-interval", "200"), ("election-timeout", "2000")] {
         spec.etcd.flags.push((flag.to_owned(), value.to_owned()));
     }
@@ -261,10 +261,10 @@ impl Round {
             };
             self.story.push(id.to_owned());
             let remedy = refusal["remedy"].as_str().unwrap();
-            let flags = remedy
+            let mut flags = remedy
                 .split('`')
                 .filter(|part| part.starts_with("--destroyed ") || *part == "--accept-data-loss");
-            match (id, commands_of(refusal).next(), flags.last()) {
+            match (id, commands_of(refusal).next(), flags.next_back()) {
                 ("members-intact", ..) => {
                     let is_promised = remedy.contains("without losing data");
                     self.claim = is_promised.then(|| "none".to_owned());

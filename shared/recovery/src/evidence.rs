@@ -19,7 +19,7 @@ use replacement::state::Target;
 use replacement::steps::StepFailure;
 
 use crate::files::{self, MemberFiles, identity, local_error, sound};
-use crate::member::Member;
+use crate::member::{Member, advertised};
 use crate::plan::refuse;
 use crate::record::MemberRecord;
 use crate::session::Recovery;
@@ -45,6 +45,12 @@ impl Recovery {
             if unknown.is_empty() {
                 break;
             }
+            // `--destroyed` must be able to name an earlier address of a member that has moved.
+            for entry in &mut unknown {
+                if self.members.iter().any(|m| m.name() == entry.name) {
+                    entry.name = entry.id.to_string();
+                }
+            }
         }
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
@@ -55,7 +61,9 @@ impl Recovery {
 
     fn observed_list(&self) -> Vec<ListedMember> {
         let listed = self.observation.listed();
-        listed.map(|(entry, _)| entry.clone()).collect()
+        listed
+            .map(|(entry, seen)| advertised(entry, seen))
+            .collect()
     }
 
     async fn check_local_space(&self) -> Result<(), StepFailure> {
@@ -119,9 +127,11 @@ impl Recovery {
 
     fn facts<'a>(&self, member: &'a Member) -> MemberFacts<'a> {
         let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
-        let status = member
-            .seen(&self.observation)
-            .and_then(|seen| seen.status.value());
+        let seen = member.seen(&self.observation);
+        let status = seen.and_then(|seen| seen.status.value());
+        let listed = seen.and_then(|seen| seen.listed.as_ref());
+        let mut peer_urls = member.record.target.peer_urls.clone();
+        peer_urls.extend(listed.iter().flat_map(|entry| entry.peer_urls.clone()));
         let is_running = match (view, &member.process) {
             (Some(view), _) => view.runtime == RuntimeState::Running,
             (None, Some(process)) => process.state == ProcessState::Running,
@@ -142,7 +152,7 @@ impl Recovery {
         let is_sound = verdict.is_some_and(|verdict| verdict <= Verdict::Warning);
         MemberFacts {
             name: member.name().to_owned(),
-            peer_urls: member.record.target.peer_urls.clone(),
+            peer_urls,
             presence: match &member.workspace {
                 Some(_) if is_running => Presence::Running,
                 Some(_) => Presence::Down,

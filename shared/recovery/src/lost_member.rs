@@ -9,7 +9,7 @@ use base::shell::quote;
 use cluster::etcd::EtcdClient;
 use diagnosis::model::ListedMember;
 use diagnosis::view::quorum_size;
-use replacement::journal::Outcome;
+use replacement::journal::{Outcome, load_all};
 use replacement::node::NewStart;
 use replacement::steps::StepFailure;
 
@@ -20,10 +20,16 @@ use crate::session::Recovery;
 const SILENCE: Duration = Duration::from_secs(60);
 
 impl Recovery {
-    /// Removes the destroyed members from the new cluster. If they took its quorum with them, the
-    /// run is closed so that another recovery can start.
+    /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
+    /// with them, the run is closed so that another recovery can start.
     pub(crate) async fn remove_destroyed(&mut self) -> Result<(), StepFailure> {
-        if !self.members.iter().any(|member| self.was_lost(member)) {
+        let mut is_needed = false;
+        for (position, member) in self.members.iter().enumerate() {
+            let has_begun = position == self.record.first
+                || !load_all(&self.member_runs(position)?)?.is_empty();
+            is_needed |= has_begun && self.was_lost(member);
+        }
+        if !is_needed {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;

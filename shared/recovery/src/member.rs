@@ -4,8 +4,8 @@
 
 use base::error::ShownError;
 use diagnosis::model::{
-    MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation, Refusal, RefusalId,
-    Version,
+    ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
+    Refusal, RefusalId, Version,
 };
 use replacement::node::{self, MemberManager, Opened, Opening, Places};
 use replacement::node_view::{NodeView, RuntimeState};
@@ -44,6 +44,15 @@ pub(crate) struct Node {
     pub view: NodeView,
     /// The engine or machine.
     pub address: String,
+}
+
+/// A listed member at the peer URLs of its own settings, with which it would be started. The list
+/// can come from another member's outdated configuration.
+pub(crate) fn advertised(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
+    ListedMember {
+        peer_urls: Target::of(Some(entry), seen.process.as_ref()).peer_urls,
+        ..entry.clone()
+    }
 }
 
 impl Node {
@@ -225,9 +234,10 @@ impl Member {
 
     /// What its client port answered.
     pub fn seen<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
-        let entry = observation
-            .listed()
-            .find(|(entry, _)| self.is_at(&entry.peer_urls));
+        let mut listed = observation.listed();
+        let entry = listed.find(|(entry, seen)| {
+            self.is_at(&entry.peer_urls) || self.is_at(&advertised(entry, seen).peer_urls)
+        });
         entry.map(|(_, seen)| seen)
     }
 

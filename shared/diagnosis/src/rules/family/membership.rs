@@ -147,7 +147,8 @@ const NOT_LISTED: Rule = Rule {
     rank: rank::SYMPTOM,
     condition: "an endpoint or node that you named, or one on which etcd was found, matches no \
                 listed member; the severity is degraded if it accepts connections without \
-                responding, or if there are at least as many of them as voting members",
+                responding, or if there are at least as many of them as voting members and the \
+                cluster was not recovered",
     authority: "kubectl-etcd",
     meaning: "The address may be outdated. It may also belong to a member that has your data, if \
               the cluster that answers was started with empty data directories.",
