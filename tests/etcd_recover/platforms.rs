@@ -76,7 +76,7 @@ pub fn systemd() {
 
 pub fn kubeadm() {
     let lab = Lab::shared(LabSpec::kubeadm("recover")).unwrap();
-    let user = Operator::new(
+    let mut user = Operator::new(
         vec![format!("--ssh=ubuntu@{}", lab.node(0).address)],
         lab.ssh().wrapper_folder,
     );
@@ -129,6 +129,9 @@ pub fn kubeadm() {
     fail_to_start_and_roll_back(&user, &key);
     assert!(fs::read(&manifest).unwrap() == original);
 
+    // The restarted first member answers nothing, and its configuration names no other node.
+    let others = [1, 2].map(|node| format!("--ssh=ubuntu@{}", lab.node(node).address));
+    user.access.extend(others);
     let recover = ["recover", "--yes", "--even-if-would-fail", &etcdutl()];
     user.kill_at(&recover, &step("restore", false));
     user.expect(&["resume"], 0, NO_LOSS);
