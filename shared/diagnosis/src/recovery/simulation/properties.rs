@@ -215,6 +215,14 @@ fn a_member_of_another_history_is_never_intact() {
 }
 
 #[test]
+fn members_whose_databases_disagree_are_never_intact() {
+    let evidence = incidents(1..=2).map(|incident| survey(&incident.readings).evidence());
+    let disagreeing: Vec<_> = evidence.filter(|e| e.databases_disagree).collect();
+    let mut members = disagreeing.iter().flat_map(|evidence| &evidence.candidates);
+    assert!(!disagreeing.is_empty() && members.all(|member| !member.is_intact));
+}
+
+#[test]
 fn elections_lag_and_membership_changes_are_not_taken_for_another_history() {
     for incident in incidents(0..=0) {
         let evidence = survey(&incident.readings).evidence();

@@ -239,10 +239,17 @@ fn state(
         finding = finding.with_command(view.commands().log_command(process));
     }
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
-        return Some(finding.remedied(match view.quorum_is_lost() {
-            true => "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
-            false => "Check its log to see why it stopped. Start it only if it still has its data, because no quorum is known that would keep it from starting over. `kubectl etcd-health db DIRECTORY` shows its revision.",
-        }));
+        return Some(match view.quorum_is_lost() {
+            true => finding.remedied(
+                "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
+            ),
+            false => finding
+                .remedied(
+                    "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
+                     the dry run shows that it still has its data.",
+                )
+                .with_command(view.recover_command()),
+        });
     }
     Some(finding.with_commands(command))
 }
