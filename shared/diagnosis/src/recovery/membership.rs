@@ -155,6 +155,17 @@ impl<'s> Membership<'s> {
         }
     }
 
+    /// The previous voters go on committing entries until the leader applies a change, and only a
+    /// further change shows when it did. Half of an even number of voters can lack those entries.
+    pub(super) fn may_miss_previous_quorum(&self) -> bool {
+        let voters = self.entries.iter().filter(|entry| !entry.is_learner);
+        let has_new_voters = self.changes().last().is_some_and(|change| {
+            change.position.term != BOOTSTRAP_TERM
+                && matches!(change.kind, ChangeKind::AddVoter | ChangeKind::Remove)
+        });
+        has_new_voters && voters.count().is_multiple_of(2)
+    }
+
     /// The id in a member's log identifies it even if it has moved. Without one, the address does.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();

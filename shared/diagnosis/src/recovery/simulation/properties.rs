@@ -10,6 +10,9 @@ use super::raft::World;
 use super::reading::{Reading, survey};
 use crate::recovery::{BaseData, Evidence, Lineage, Loss, Source};
 
+/// In this incident, a removed voter helped to commit entries that follow its removal.
+const RARE_SEED: u64 = 96_336;
+
 struct Incident {
     seed: u64,
     world: World,
@@ -18,7 +21,7 @@ struct Incident {
 
 fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
-    (0..seeds).map(move |seed| {
+    (0..seeds).chain([RARE_SEED]).map(move |seed| {
         let mut world = World::new(seed);
         let steps = world.rng.usize(20..150);
         world.run(steps);
