@@ -96,7 +96,17 @@ fn an_unfinished_transaction_is_no_damage() {
     for release in RELEASES {
         let recording = repeating(release);
         let images = &recording.images;
-        for (before, after) in images.iter().zip(images.iter().skip(1)) {
+        let transaction = |image: &[u8]| {
+            let report = check(&db_of(&recording.with(image)));
+            report.state.unwrap().txid
+        };
+        // A second transaction reuses pages of the older tree, which no crash can leave behind.
+        let pairs = images.iter().zip(images.iter().skip(1));
+        let consecutive: Vec<_> = pairs
+            .filter(|(before, after)| transaction(before) + 1 == transaction(after))
+            .collect();
+        assert!(consecutive.len() >= 10, "{} pairs", consecutive.len());
+        for (before, after) in consecutive {
             assert_sound(&recording.with(&unfinished(before, after)));
         }
         assert!(recording.is_served_correctly(&unfinished(&images[5], &images[6])));
