@@ -31,13 +31,18 @@ fn etcds_own_requests_are_told_from_writes_and_a_forced_removal_from_a_requested
 
         let etcd = Etcd::start(release, &data, &[]);
         etcd.put("key", b"value");
+        // Raft ignores a member change until it has noted that the previous one was applied.
+        let change = |verb: &str, body| {
+            etcd.etcdctl(&["alarm", "list"]);
+            etcd.call(&format!("/v3/cluster/member/{verb}"), &body)
+        };
         let add = |is_learner: bool| {
             // Within one second, the same URL would give the removed member's id again.
             let url = format!("http://127.0.0.1:{}", free_port());
             let member = json!({ "peerURLs": [url], "isLearner": is_learner });
-            etcd.call("/v3/cluster/member/add", &member)["member"]["ID"].take()
+            change("add", member)["member"]["ID"].take()
         };
-        etcd.call("/v3/cluster/member/remove", &json!({ "ID": add(true) }));
+        change("remove", json!({ "ID": add(true) }));
         add(false);
         etcd.stop();
         Etcd::start(release, &data, &["--force-new-cluster"]).stop();

@@ -243,6 +243,8 @@ fn a_restored_member_and_one_that_receives_its_snapshot_are_sound() {
             let id = &leader.status()["header"]["member_id"];
             let update = json!({ "ID": id, "peerURLs": [peers[0]] });
             leader.call("/v3/cluster/member/update", &update);
+            // Raft ignores a member change until it has noted that the previous one was applied.
+            leader.etcdctl(&["alarm", "list"]);
             leader.call("/v3/cluster/member/add", &json!({ "peerURLs": [peers[1]] }));
             // A restored log begins with a raft snapshot, so the leader has to send its database.
             let joining = [
