@@ -153,7 +153,8 @@ signatures:
     remedy: >-
       Add it again as a new member with an empty data directory. RKE2 and k3s do this on
       restart, but only if `server:` names another server. Without it, they create a new, empty
-      cluster.
+      cluster. If --force-new-cluster removed this member, its old data can hold acknowledged writes
+      that the cluster lacks.
     command: "kubectl etcd-replace node {member}"
     references:
       - "etcd#9613"

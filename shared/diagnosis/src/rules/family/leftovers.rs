@@ -113,7 +113,8 @@ fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> 
         .titled("force-new-cluster reduced the cluster to one member")
         .remedied(
             "Keep every data directory. Remove the flag from this member and restart it. Then \
-             replace the other members one at a time.",
+             replace the other members one at a time. Their old data can hold acknowledged writes \
+             that this member lacks.",
         )
         .shown_by(source, "force-new-cluster is true")
         .shown_by("member list", "1 voting member");
