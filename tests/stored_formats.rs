@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
 use diagnosis::model::MetricSample;
+use node::view::{LockHolder, MemberDefinition, RunRecord};
 use replacement::journal::{Entry, JOURNAL, Outcome, definition_in, load_all};
-use replacement::node_view::{LockHolder, RunRecord, Saved};
 use serde_json::Value;
 
 fn fixture(name: &str) -> PathBuf {
@@ -83,7 +83,7 @@ fn the_caches_are_read() {
 /// First written by commit d8acf73.
 #[test]
 fn the_definition_of_a_systemd_member_is_read() {
-    let saved: Saved = parse_whole(&read(fixture("../format-service/definition.json")));
+    let saved: MemberDefinition = parse_whole(&read(fixture("../format-service/definition.json")));
     assert_eq!(saved.name, "etcd.service");
     assert_eq!(saved.definition["guarded"], false);
 }

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::stopped;
 use cluster::kubernetes::helper_pod::remove_all;
-use replacement::node::remove_helper_containers;
+use node::remove_helper_containers;
 
 /// After this long a person wonders what is waited for.
 const SOON: Duration = Duration::from_secs(2);

@@ -4,6 +4,8 @@
 
 pub mod error;
 pub mod human;
+pub mod retry;
 pub mod shell;
+pub mod stop_flag;
 pub mod wrap;
 pub mod yaml;

@@ -8,7 +8,7 @@ use diagnosis::blockers::would_fail;
 use diagnosis::model::{Refusal, RefusalId, Version};
 use diagnosis::recovery::Source;
 use diagnosis::view::ClusterView;
-use replacement::node::LOCK_FILE;
+use node::LOCK_FILE;
 use replacement::steps::StepFailure;
 
 use crate::files::{check_database, identity, sound};

@@ -14,7 +14,7 @@ use diagnosis::recovery::{
 use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
 use etcd_files::{AlarmKind, DbReport, FileFaultKind, Identity, Severity, Verdict};
 use futures_util::future::try_join_all;
-use replacement::node_view::RuntimeState;
+use node::view::RuntimeState;
 use replacement::state::Target;
 use replacement::steps::StepFailure;
 

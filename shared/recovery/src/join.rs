@@ -6,11 +6,11 @@ use base::error::ShownError;
 use cluster::etcd::{Endpoint, EtcdClient};
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
 use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
+use node::MemberDefinition;
+use node::view::RuntimeState;
 use replacement::cluster::Cluster;
 use replacement::etcd_lock;
 use replacement::journal::{Event, Outcome, load_all};
-use replacement::node::Saved;
-use replacement::node_view::RuntimeState;
 use replacement::options::Options;
 use replacement::run::{Context, StopFlag, execute, first_state};
 use replacement::session::Session;
@@ -254,7 +254,7 @@ impl Recovery {
         Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
     }
 
-    pub(crate) fn definition(&self, position: usize) -> Result<Saved, ShownError> {
+    pub(crate) fn definition(&self, position: usize) -> Result<MemberDefinition, ShownError> {
         let name = self.members[position].name();
         self.saved(position)?
             .ok_or_else(|| ShownError::failed(format!("the journal has no definition of {name}")))

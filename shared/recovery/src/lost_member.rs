@@ -9,8 +9,8 @@ use base::shell::quote;
 use cluster::etcd::EtcdClient;
 use diagnosis::model::ListedMember;
 use diagnosis::view::quorum_size;
+use node::NewStart;
 use replacement::journal::{Outcome, load_all};
-use replacement::node::NewStart;
 use replacement::steps::StepFailure;
 
 use crate::member::Member;
@@ -33,13 +33,13 @@ impl Recovery {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;
-        let patience = SILENCE.min(self.options.wait);
+        let retry = SILENCE.min(self.options.wait);
         let began = Instant::now();
         let (list, has_quorum) = self
             .wait_for("removing the destroyed members", async || {
                 match self.member_list().await {
                     Some((client, list)) => Ok((list.clone(), self.remove(&client, &list).await?)),
-                    None if began.elapsed() >= patience => Ok((Vec::new(), false)),
+                    None if began.elapsed() >= retry => Ok((Vec::new(), false)),
                     None => Err(ShownError::failed("no member of the new cluster answers")),
                 }
             })

@@ -7,8 +7,8 @@ use diagnosis::model::{
     ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     Refusal, RefusalId, Version,
 };
-use replacement::node::{self, MemberManager, Opened, Opening, Places};
-use replacement::node_view::{NodeView, RuntimeState};
+use node::view::{NodeView, RuntimeState};
+use node::{MemberManager, NodeRequest, Opened, Places};
 use replacement::state::Target;
 use replacement::target;
 
@@ -82,7 +82,7 @@ impl Member {
             });
         };
         let process = target::find(observation, url, true)?.process;
-        let opening = Opening {
+        let opening = NodeRequest {
             settings: recovery.cluster.settings(),
             observation,
             target: &record.target,
@@ -119,7 +119,7 @@ impl Member {
     async fn connect(
         &mut self,
         recovery: &Recovery,
-        opening: &Opening<'_>,
+        opening: &NodeRequest<'_>,
     ) -> Result<(), ShownError> {
         let stamp = &recovery.record.stamp;
         let discovered = opening.discovered_node();
@@ -151,7 +151,7 @@ impl Member {
             (None, Some(container)) => container.seen_on.clone(),
             (None, None) => return Ok(()),
         };
-        let manager = match node::open(opening, &recovery.options).await? {
+        let manager = match node::open(opening, &recovery.options.health_command()).await? {
             Opened::Ready(manager) => manager,
             Opened::Refused(refusal) => {
                 self.absence = Some(format!(

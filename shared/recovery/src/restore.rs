@@ -12,7 +12,7 @@ use cluster::machine::{CommandOutput, Machine, Socket};
 use diagnosis::model::{ClusterId, ProbeErrorKind};
 use diagnosis::recovery::{BaseData, Database, REVISION_BUMP, Source};
 use etcd_files::ChangeKind;
-use replacement::node::fatal_words;
+use node::fatal_line;
 
 use crate::files::{self, local_error, save_snapshot};
 use crate::record::RecoveredData;
@@ -347,7 +347,7 @@ fn failure(output: std::io::Result<CommandOutput>) -> String {
         }
         Err(error) => return error.to_string(),
     };
-    fatal_words(text.lines())
+    fatal_line(text.lines())
         .unwrap_or_else(|| text.lines().last().unwrap_or("it was killed").to_owned())
 }
 

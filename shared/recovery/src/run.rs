@@ -12,9 +12,9 @@ use base::error::ShownError;
 use diagnosis::model::{ClusterId, Refusal, RefusalId};
 use diagnosis::recovery::{Loss, Role};
 use futures_util::future::join_all;
+use node::view::RuntimeState;
+use node::{MemberDefinition, NewStart};
 use replacement::journal::{Event, Journal, Outcome, definition_in};
-use replacement::node::{NewStart, Saved};
-use replacement::node_view::RuntimeState;
 use replacement::run::StopFlag;
 use replacement::steps::StepFailure;
 use serde::Serialize;
@@ -372,7 +372,7 @@ impl Recovery {
             .join(format!("member-{position}")))
     }
 
-    pub(crate) fn saved(&self, position: usize) -> Result<Option<Saved>, ShownError> {
+    pub(crate) fn saved(&self, position: usize) -> Result<Option<MemberDefinition>, ShownError> {
         Ok(definition_in(
             &self.member_runs(position)?.join(&self.holder.run),
         )?)

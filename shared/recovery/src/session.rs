@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Opening a new or an interrupted recovery.
+//! Opens a new or an interrupted recovery.
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -11,9 +11,9 @@ use diagnosis::recovery::Source;
 use etcd_files::DbReport;
 use futures_util::future::join_all;
 use jiff::Timestamp;
+use node::view::LockHolder;
 use replacement::cluster::Cluster;
 use replacement::journal::{Event, Journal, Run};
-use replacement::node_view::LockHolder;
 use replacement::options::Options;
 use replacement::run::stamp;
 use replacement::session::{new_token, who};

@@ -13,8 +13,8 @@ use cli::system::private_file;
 use cluster::machine::{Machine, Metadata};
 use indicatif::ProgressBar;
 use jiff::Timestamp;
+use node::{Places, RECOVERY_DIRECTORY};
 use node_helper::Outcome;
-use replacement::node::{Places, RECOVERY_DIRECTORY};
 
 use crate::files::local_error;
 

@@ -8,8 +8,8 @@ use cluster::access::kubernetes_selection;
 use cluster::kubernetes::{KubeTarget, is_ready};
 
 use super::cluster::Cluster;
-use super::patience::Patience;
-use super::stop_flag::StopFlag;
+use base::retry::Retry;
+use base::stop_flag::StopFlag;
 
 /// How many seconds it may take to follow an etcd that has just changed.
 const SECONDS: u32 = 20;
@@ -26,12 +26,12 @@ pub(super) async fn readiness(
         Ok(target) => target,
         Err(error) => return Some(Err(error.to_string())),
     };
-    let mut patience = Patience::of(if cluster.has_api_server() { SECONDS } else { 0 });
+    let mut retry = Retry::for_seconds(if cluster.has_api_server() { SECONDS } else { 0 });
     loop {
         let Err(error) = is_ready(&target).await else {
             return Some(Ok(format!("the API server {server} is ready")));
         };
-        if stop.is_set() || !error.is_passing() || !patience.lasts() {
+        if stop.is_set() || !error.is_passing() || !retry.again() {
             return Some(Err(in_words(&server, &error.to_string())));
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

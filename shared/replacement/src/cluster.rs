@@ -15,7 +15,7 @@ use diagnosis::view::ClusterView;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::patience::{PAUSE, Patience};
+use base::retry::{PAUSE, Retry};
 
 use super::which_cluster;
 
@@ -160,7 +160,7 @@ impl Cluster {
         let Some(known) = known else {
             return self.observe_fully().await;
         };
-        let mut patience = Patience::of(SILENCE);
+        let mut retry = Retry::for_seconds(SILENCE);
         loop {
             let observation = ask_again(self.settings.clone(), known.clone(), hashes).await?;
             let (Some(meant), Some(other)) = (
@@ -173,7 +173,7 @@ impl Cluster {
                 return Ok(observation);
             }
             // The target, say, which made a cluster of its own, while the others elect a leader.
-            if !patience.lasts() {
+            if !retry.again() {
                 return Err(ShownError::failed(format!(
                     "no member of cluster {meant} answers any more, only one of cluster {other}"
                 )));

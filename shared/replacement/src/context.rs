@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Cluster;
 use crate::journal::{Event, Journal, JournalError};
 use crate::lease::Lease;
-use crate::node::{MemberManager, NewStart, NodeError, Saved};
 use crate::options::Options;
-use crate::patience::{PAUSE, Patience};
 use crate::refusals;
 use crate::state::{Earlier, ReplacementState};
 use crate::step_id::StepId;
-use crate::stop_flag::StopFlag;
+use base::retry::{PAUSE, Retry};
+use base::stop_flag::StopFlag;
+use node::{MemberDefinition, MemberManager, NewStart, NodeError};
 
 /// How many seconds and times it is looked again at what may pass by itself: an election takes up to twice the
 /// election timeout, which is 5 s on RKE's and kubespray's clusters.
@@ -62,7 +62,7 @@ pub struct Context<'a> {
     /// What the journal knows.
     pub facts: Facts,
     /// The definition before.
-    pub saved: Option<Saved>,
+    pub saved: Option<MemberDefinition>,
     /// The last look.
     pub state: ReplacementState,
     /// The lease of the lock in etcd, and whom to ask to keep it alive.
@@ -146,13 +146,13 @@ impl Context<'_> {
     /// # Errors
     /// What stands against it.
     pub async fn check_afresh(&mut self) -> Result<(), StepFailure> {
-        let mut patience = Patience::of(PASSING);
+        let mut retry = Retry::for_seconds(PASSING);
         loop {
             self.look_afresh().await?;
             let checked = self.refuse_if_needed();
             let may_pass = matches!(&checked, Err(StepFailure::Refused(refusals))
                 if refusals.iter().all(|refusal| may_pass(refusal, &self.state)));
-            if !may_pass || !patience.lasts() {
+            if !may_pass || !retry.again() {
                 return checked;
             }
             self.pause().await?;
@@ -202,8 +202,8 @@ impl Context<'_> {
     /// It is still listed, or the list could not be read.
     pub async fn remove_member(&mut self, id: MemberId) -> Result<(), StepFailure> {
         let mut last = None;
-        let mut patience = Patience::of(REMOVAL);
-        while patience.lasts() {
+        let mut retry = Retry::for_seconds(REMOVAL);
+        while retry.again() {
             self.still_ours().await?;
             let endpoint = self.survivor_endpoint()?;
             let answer = match self.cluster.client(&endpoint).await {
@@ -246,7 +246,7 @@ impl Context<'_> {
     }
 
     /// The saved definition.
-    pub fn saved(&self) -> Result<&Saved, StepFailure> {
+    pub fn saved(&self) -> Result<&MemberDefinition, StepFailure> {
         self.saved.as_ref().ok_or_else(|| {
             StepFailure::failed("cannot start the member because its configuration was not saved")
         })
@@ -280,7 +280,7 @@ impl Context<'_> {
             return failure;
         };
         // What it broke on may be the first sign.
-        let mut patience = Patience::of(SHOWS);
+        let mut retry = Retry::for_seconds(SHOWS);
         loop {
             if let Ok(observation) = self.cluster.observe_members(false).await {
                 self.state.observation = observation;
@@ -289,7 +289,7 @@ impl Context<'_> {
             if !is_led && self.state.survivors().is_empty() {
                 break;
             }
-            if self.stop.is_set() || !patience.lasts() {
+            if self.stop.is_set() || !retry.again() {
                 return StepFailure::Failed(error);
             }
             tokio::time::sleep(PAUSE).await;

@@ -10,7 +10,7 @@ use cluster::etcd::wire::{
 };
 use cluster::etcd::{EtcdClient, EtcdError};
 
-use super::node_view::LockHolder;
+use node::view::LockHolder;
 
 /// The key.
 pub const KEY: &str = "kubectl-etcd.io/replace/lock";

@@ -9,9 +9,9 @@ use base::error::ShownError;
 use diagnosis::model::RefusalId;
 
 use super::etcd_lock::{self, Taken};
-use super::node::NodeError;
-use super::node_view::LockHolder;
-use super::patience::{PAUSE, Patience};
+use base::retry::{PAUSE, Retry};
+use node::NodeError;
+use node::view::LockHolder;
 
 use super::context::{Context, StepFailure};
 
@@ -72,7 +72,7 @@ impl Context<'_> {
         let holder = self.holder();
         let began = Instant::now();
         let mut progress = None;
-        let (mut patience, mut failed) = (Patience::of(ASKING), 0);
+        let (mut retry, mut failed) = (Retry::for_seconds(ASKING), 0);
         loop {
             let endpoint = self.endpoint_at(self.turn + failed)?;
             let taken = match self.cluster.client(&endpoint).await {
@@ -109,7 +109,7 @@ impl Context<'_> {
                     return Ok(());
                 }
                 // One that does not answer for a moment must not end a wait for another's lock.
-                Err(_) if patience.lasts() => {
+                Err(_) if retry.again() => {
                     failed += 1;
                     self.stopped()?;
                     tokio::time::sleep(PAUSE).await;
@@ -197,8 +197,8 @@ impl Context<'_> {
             return self.still_ours_on_node().await;
         }
         let mut last = None;
-        let (mut patience, mut failed) = (Patience::of(ASKING), 0);
-        while patience.lasts() {
+        let (mut retry, mut failed) = (Retry::for_seconds(ASKING), 0);
+        while retry.again() {
             let found = match self.survivor_after(failed).await {
                 Ok(client) => etcd_lock::holder(&client).await.map_err(StepFailure::from),
                 Err(failure) => Err(failure),
@@ -253,8 +253,8 @@ impl Context<'_> {
     /// They are there and cannot be removed.
     pub async fn release(&mut self) -> Result<(), StepFailure> {
         let mut released = self.release_cluster_lock().await;
-        let mut patience = Patience::of(ASKING);
-        while released.is_err() && patience.lasts() {
+        let mut retry = Retry::for_seconds(ASKING);
+        while released.is_err() && retry.again() {
             // A member that was just put back may be the one that makes the quorum.
             tokio::time::sleep(PAUSE).await;
             self.look().await?;

@@ -7,12 +7,12 @@ use diagnosis::model::{ClusterId, MemberId};
 use diagnosis::view::tolerance;
 use serde::Serialize;
 
-use super::node::MemberManager;
 use super::options::Options;
 use super::refusals::{self, Refusal};
 use super::start::{Start, start};
 use super::state::{EntryState, ProcessState, ReplacementState, Target};
 use super::steps::{self, Facts, PlanInput, StepId};
+use node::MemberManager;
 
 /// Name and version of the plan's JSON shape.
 pub(crate) const PLAN_SCHEMA: &str = "kubectl-etcd/replace-plan/v1";

@@ -10,11 +10,11 @@ use crate::cluster::Cluster;
 pub use crate::context::{Context, stamp};
 use crate::etcd_lock;
 use crate::journal::{Event, Outcome};
-use crate::node::MemberManager;
 use crate::state::{Earlier, ReplacementState, Target};
 use crate::steps::{self, StepFailure, StepId};
-pub use crate::stop_flag::StopFlag;
 use crate::take_back::put_back;
+pub use base::stop_flag::StopFlag;
+use node::MemberManager;
 
 /// Puts the first state together.
 ///

@@ -21,8 +21,6 @@ use super::cluster::Cluster;
 use super::journal::{
     Event, Journal, Outcome, RESCUE_AFTER, RESCUE_BEFORE, Run, definition_in, is_at_work, load_all,
 };
-use super::node::{self, LOCK_FILE, MemberManager, Opening, RECORD_FILE, RunRecord, Saved};
-use super::node_view::LockHolder;
 use super::options::Options;
 use super::refusals::Refusal;
 use super::run::{Context, StopFlag, first_state, stamp};
@@ -30,6 +28,8 @@ use super::state::{Earlier, ReplacementState};
 use super::steps::{Facts, StepId};
 use super::target::{self, Found};
 use super::which_cluster;
+use node::view::LockHolder;
+use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, RECORD_FILE, RunRecord};
 
 /// How often it is looked again where the survivors' data could not be compared: a compaction or a
 /// lagging member, as a rule, and over in a moment.
@@ -120,7 +120,7 @@ impl Session {
         } else {
             run.clone()
         };
-        let opening = Opening {
+        let opening = NodeRequest {
             settings: cluster.settings(),
             observation: &observation,
             target: &found.target,
@@ -130,7 +130,7 @@ impl Session {
             aside_dir: options.aside_dir.as_deref(),
             run: &helpers_of,
         };
-        let mut node = match node::open(&opening, &options).await? {
+        let mut node = match node::open(&opening, &options.health_command()).await? {
             node::Opened::Ready(node) => node,
             node::Opened::Refused(mut refusal) => {
                 let old = unfinished.as_ref().and_then(|run| run.old_id);
@@ -453,7 +453,11 @@ fn is_over(run: &Run, state: &ReplacementState, now: Timestamp) -> bool {
 
 /// What the record on the node has of the member that this run is to remove. Until a run that began
 /// again has saved that one, the record is still of the member before.
-fn saved_on_node(record: Option<&RunRecord>, run: &str, old_id: Option<MemberId>) -> Option<Saved> {
+fn saved_on_node(
+    record: Option<&RunRecord>,
+    run: &str,
+    old_id: Option<MemberId>,
+) -> Option<MemberDefinition> {
     let record = record.filter(|record| record.run == run && record.old_id == old_id)?;
     Some(record.saved.clone())
 }
@@ -551,9 +555,9 @@ mod tests {
         let record = RunRecord {
             run: "r".to_owned(),
             old_id: Some(MemberId(0xa1)),
-            saved: Saved {
+            saved: MemberDefinition {
                 id: Some("first".to_owned()),
-                ..Saved::default()
+                ..MemberDefinition::default()
             },
             ..RunRecord::default()
         };

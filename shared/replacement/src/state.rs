@@ -15,9 +15,9 @@ use diagnosis::view::{ClusterView, MemberView, Responder};
 use rustls::client::danger::ServerCertVerifier;
 use serde::{Deserialize, Serialize};
 
-use super::last_words::fatal_words;
-use super::node_view::{LockHolder, NodeView, RuntimeState};
 use super::options::Options;
+use node::fatal_line;
+use node::view::{LockHolder, NodeView, RuntimeState};
 
 /// The cluster, the target's node and the unfinished run at one moment.
 #[derive(Clone, Debug)]
@@ -229,7 +229,7 @@ impl ReplacementState {
         let last = self.node.last_words.as_deref();
         match self.node.runtime {
             RuntimeState::CrashLooping => true,
-            RuntimeState::Stopped => last.is_some_and(|last| fatal_words([last]).is_some()),
+            RuntimeState::Stopped => last.is_some_and(|last| fatal_line([last]).is_some()),
             _ => false,
         }
     }

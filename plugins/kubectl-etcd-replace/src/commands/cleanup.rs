@@ -5,8 +5,8 @@ use std::io::{self, IsTerminal as _};
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
+use node::Leftover;
 use replacement::journal::{Run, load_all};
-use replacement::node::Leftover;
 use replacement::refusals::{Refusal, RefusalId};
 use replacement::session::{Opened, Session};
 

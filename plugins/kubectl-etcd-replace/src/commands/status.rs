@@ -4,10 +4,10 @@ use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::{self, args::AccessArgs};
+use node::view::LockHolder;
 use replacement::cluster::Cluster;
 use replacement::etcd_lock;
 use replacement::journal::{Run, load_all, runs_folder};
-use replacement::node_view::LockHolder;
 use serde::Serialize;
 
 use crate::exit;

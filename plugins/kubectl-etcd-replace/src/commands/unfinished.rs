@@ -52,7 +52,7 @@ pub fn choose(
         && let Some(run) = run
     {
         let given = std::mem::replace(&mut replace.access, flags_of(run)?);
-        // Patience is no way to etcd, and no record has any.
+        // Timeouts do not select a cluster, so the journal does not store them.
         replace.access.etcd.dial_timeout = given.etcd.dial_timeout;
         replace.access.etcd.command_timeout = given.etcd.command_timeout;
         replace.access.kube.request_timeout = given.kube.request_timeout;

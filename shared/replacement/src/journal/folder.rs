@@ -12,16 +12,13 @@ use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
 
 use super::event::{Entry, Event};
-use crate::node_view::Saved;
+use node::MemberDefinition;
+pub use node::{RESCUE_AFTER, RESCUE_BEFORE};
 
 /// File name of the journal proper.
 pub const JOURNAL: &str = "journal.jsonl";
 /// File name of the saved definition.
 pub(crate) const DEFINITION: &str = "definition.json";
-/// The script that makes the process as it was.
-pub const RESCUE_BEFORE: &str = "rescue-before.sh";
-/// The script that makes it as it will be.
-pub const RESCUE_AFTER: &str = "rescue-after.sh";
 /// Longer than a look at a journal's lock takes.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -171,7 +168,7 @@ impl Journal {
     ///
     /// # Errors
     /// They cannot be written.
-    pub fn keep_definition(&self, saved: &Saved) -> Result<(), JournalError> {
+    pub fn keep_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
         let json = serde_json::to_vec_pretty(saved).map_err(|error| JournalError::Content {
             path: DEFINITION.to_owned(),
             why: error.to_string(),
@@ -211,7 +208,7 @@ impl Journal {
     ///
     /// # Errors
     /// It is there and cannot be read.
-    pub fn kept_definition(&self) -> Result<Option<Saved>, JournalError> {
+    pub fn kept_definition(&self) -> Result<Option<MemberDefinition>, JournalError> {
         definition_in(&self.folder)
     }
 
@@ -276,7 +273,7 @@ pub fn is_at_work(runs: &Path, run: &str) -> Result<bool, JournalError> {
 ///
 /// # Errors
 /// It is there and cannot be read.
-pub fn definition_in(folder: &Path) -> Result<Option<Saved>, JournalError> {
+pub fn definition_in(folder: &Path) -> Result<Option<MemberDefinition>, JournalError> {
     let path = folder.join(DEFINITION);
     let text = match fs::read(&path) {
         Ok(text) => text,

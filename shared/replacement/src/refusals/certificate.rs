@@ -9,7 +9,7 @@ use rustls::CertificateError::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Refusal;
-use crate::node_view::OwnCertificate;
+use node::view::OwnCertificate;
 
 use crate::state::ReplacementState;
 
@@ -101,10 +101,10 @@ fn day(at: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::node_view::OwnCertificate;
     use crate::refusals;
     use crate::tests::made::{incident, options};
     use diagnosis::model::CertificateFacts;
+    use node::view::OwnCertificate;
 
     fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
         CertificateFacts {

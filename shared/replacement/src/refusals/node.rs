@@ -6,10 +6,10 @@ use diagnosis::blockers::Candidate;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
 
-use crate::node::LOCK_FILE;
-use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::state::{ProcessState, ReplacementState};
+use node::LOCK_FILE;
+use node::view::RuntimeState;
 
 const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).

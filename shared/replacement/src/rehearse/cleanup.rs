@@ -6,7 +6,7 @@ use containers::docker::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;
-use crate::node::CONTAINER_LABEL;
+use node::CONTAINER_LABEL;
 
 /// How often it is looked again whether anything came meanwhile: a call that was cut off may still
 /// be carried out by the engine.

@@ -13,11 +13,11 @@ use indicatif::ProgressBar;
 use super::{Facts, PlanInput, Step, StepFailure, StepId, StepText};
 use crate::context::Context;
 use crate::journal::Event;
-use crate::node::{NewStart, NodeStep};
-use crate::node_view::RuntimeState;
 use crate::options::Options;
-use crate::patience::Patience;
 use crate::state::{ProcessState, ReplacementState};
+use base::retry::Retry;
+use node::view::RuntimeState;
+use node::{NewStart, NodeStep};
 
 /// How many seconds and times an add is tried again: after a removal the survivors need some seconds
 /// until every connection counts as lasting (etcd's HealthInterval is 5 s).
@@ -58,8 +58,8 @@ impl Step for Add {
         let learner = context.state.candidate(context.options).adds_learner();
         let urls = context.state.target.peer_urls.clone();
         let mut last = None;
-        let mut patience = Patience::of(SECONDS);
-        while patience.lasts() {
+        let mut retry = Retry::for_seconds(SECONDS);
+        while retry.again() {
             context.still_ours().await?;
             let endpoint = context.survivor_endpoint()?;
             let answer = match context.cluster.client(&endpoint).await {
@@ -222,7 +222,7 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
     let begun = Instant::now();
     let mut not_promoted = None;
     let mut is_told = false;
-    let mut election = Patience::of(ELECTION);
+    let mut election = Retry::for_seconds(ELECTION);
     loop {
         context.look().await?;
         if Wait.is_done(&context.state, &context.facts, context.options) {
@@ -255,8 +255,8 @@ async fn wait(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), S
             _ => {}
         }
         if may_have_quorum(&context.state) {
-            election = Patience::of(ELECTION);
-        } else if !election.lasts() {
+            election = Retry::for_seconds(ELECTION);
+        } else if !election.again() {
             return Err(context.no_survivor());
         }
         if begun.elapsed() > context.options.wait {

@@ -18,10 +18,10 @@ pub(super) use {
 
 use crate::context::Context;
 pub use crate::context::{Facts, StepFailure};
-use crate::node::MemberManager;
 use crate::options::Options;
 use crate::state::ReplacementState;
 pub use crate::step_id::StepId;
+use node::MemberManager;
 
 /// Every step, in order.
 pub(crate) const ALL: [&dyn Step; 12] = [

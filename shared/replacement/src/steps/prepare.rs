@@ -10,9 +10,9 @@ use super::{Facts, PlanInput, Step, StepFailure, StepId, StepText};
 use crate::context::Context;
 use crate::etcd_lock;
 use crate::journal::{Event, Outcome, Run, definition_in, load_all};
-use crate::node::{NodeStep, RunRecord, Saved};
 use crate::options::Options;
 use crate::state::ReplacementState;
+use node::{MemberDefinition, NodeStep, RunRecord};
 
 /// A look older than this is not believed: between the plan and a person's answer anything may have
 /// happened.
@@ -209,7 +209,7 @@ impl Step for Save {
 }
 
 /// What lies beside the data for another person to resume.
-pub(super) fn record(context: &Context<'_>, saved: &Saved) -> RunRecord {
+pub(super) fn record(context: &Context<'_>, saved: &MemberDefinition) -> RunRecord {
     let holder = context.holder();
     let cluster = context.state.observation.cluster_id;
     RunRecord {
@@ -227,7 +227,7 @@ pub(super) fn record(context: &Context<'_>, saved: &Saved) -> RunRecord {
 
 /// A rollback after the removal left the process stopped and kept from starting by itself: how it was
 /// restarted before, only that run knows. `runs` are the member's, the newest first.
-fn withdrawn<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<Saved> {
+fn withdrawn<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
     // One that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, definition_in(&run.folder).ok()??)));
     let (last, saved) = saved.next()?;
@@ -246,9 +246,9 @@ mod tests {
             let journal = Journal::open(runs.path(), name).unwrap();
             if let Some(policy) = policy {
                 let restart_policy = policy.to_owned();
-                let saved = Saved {
+                let saved = MemberDefinition {
                     restart_policy,
-                    ..Saved::default()
+                    ..MemberDefinition::default()
                 };
                 journal.keep_definition(&saved).unwrap();
             }

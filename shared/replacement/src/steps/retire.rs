@@ -10,10 +10,10 @@ use super::prepare::record;
 use super::{Facts, PlanInput, Step, StepFailure, StepId, StepText};
 use crate::context::Context;
 use crate::journal::Event;
-use crate::node::NodeStep;
-use crate::node_view::RuntimeState;
 use crate::options::Options;
 use crate::state::ReplacementState;
+use node::NodeStep;
+use node::view::RuntimeState;
 
 /// Step 6.
 pub struct Stop;

@@ -11,8 +11,8 @@ use crate::api_server;
 use crate::context::Context;
 use crate::journal::Event;
 use crate::options::Options;
-use crate::patience::Patience;
 use crate::state::ReplacementState;
+use base::retry::Retry;
 
 /// How many seconds and times it is looked again: a leader may just be changing, or the new member serves
 /// clients late (see `awaited`).
@@ -71,8 +71,8 @@ impl Step for Verify {
 
 async fn verify(context: &mut Context<'_>, progress: &ProgressBar) -> Result<(), StepFailure> {
     let mut wrong = ShownError::failed("the alarms of removed members could not be disarmed");
-    let mut patience = Patience::of(SECONDS);
-    while patience.lasts() {
+    let mut retry = Retry::for_seconds(SECONDS);
+    while retry.again() {
         context.look_with_hashes().await?;
         if disarm(context).await? {
             // Only now are writes accepted again.

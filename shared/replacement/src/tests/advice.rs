@@ -13,13 +13,13 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::made::{incident, options};
-use crate::node_view::RuntimeState;
 use crate::{refusals, target};
 use Fault::{
     Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
     Unreachable, Unstarted,
 };
 use Role::{Learner, Removed, Voter};
+use node::view::RuntimeState;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {

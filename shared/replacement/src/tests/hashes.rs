@@ -7,8 +7,8 @@ use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, Refusal
 use super::made::{dead, header, healthy, options, state};
 
 use crate::context::may_pass;
-use crate::node_view::RuntimeState;
 use crate::refusals;
+use node::view::RuntimeState;
 
 fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
     let hash = HashKv {

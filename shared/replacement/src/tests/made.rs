@@ -11,9 +11,9 @@ use diagnosis::model::{
 };
 use jiff::Timestamp;
 
-use crate::node_view::{DataView, NodeView, NodeWords, RuntimeState, WalIdentity};
 use crate::options::Options;
 use crate::state::{ReplacementState, Target};
+use node::view::{DataView, NodeTerms, NodeView, RuntimeState, WalIdentity};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -135,7 +135,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             client_urls: vec!["https://10.0.0.2:2379".to_owned()],
         },
         node: NodeView {
-            words: NodeWords::default(),
+            words: NodeTerms::default(),
             place: "container \"etcd\" on here".to_owned(),
             runtime: RuntimeState::CrashLooping,
             runtime_text: "Restarting (2)".to_owned(),

@@ -5,10 +5,10 @@ use std::time::Duration;
 use diagnosis::model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
 
 use super::made::{CLUSTER, dead, healthy, id, incident, options, state};
-use crate::node_view::{AsideView, DataView, RuntimeState, WalIdentity};
 use crate::run::stamp;
 use crate::state::{Earlier, ReplacementState};
 use crate::steps::{self, Facts, StepId};
+use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 /// The steps between save and verify that would be done.
 fn todo(state: &ReplacementState, facts: &Facts) -> Vec<StepId> {

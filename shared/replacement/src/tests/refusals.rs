@@ -10,11 +10,11 @@ use diagnosis::model::{
 
 use super::made::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
 use crate::context::may_pass;
-use crate::node::RunRecord;
-use crate::node_view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use crate::options::Options;
 use crate::refusals::check;
 use crate::state::{Earlier, ReplacementState};
+use node::RunRecord;
+use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 
 fn ids(state: &ReplacementState) -> Vec<RefusalId> {
     check(state, &options())

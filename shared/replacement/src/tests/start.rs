@@ -2,10 +2,10 @@
 
 use super::made::{CLUSTER, dead, healthy, id, incident, listed, options, state};
 
-use crate::node_view::{RuntimeState, WalIdentity};
 use crate::start::{Start, start};
 use crate::state::{EntryState, ProcessState};
 use crate::steps::StepId;
+use node::view::{RuntimeState, WalIdentity};
 
 #[test]
 fn the_incident_starts_with_a_stop() {

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+/// A request to stop after the current change. The handler of Ctrl-C sets it.
+#[derive(Clone, Debug, Default)]
+pub struct StopFlag(Rc<Cell<bool>>);
+
+impl StopFlag {
+    pub fn stop(&self) {
+        self.0.set(true);
+    }
+
+    pub fn is_set(&self) -> bool {
+        self.0.get()
+    }
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The folder of `--aside-dir`, and whether the data can go there: found out before the member is
+//! removed.
+
+use diagnosis::model::RefusalId;
+use node_helper::{Kind, Outcome, Stat};
+
+use super::names;
+use super::places::{AsideDir, Places};
+use crate::view::{AsideView, Obstacle};
+
+/// Beside the data itself there has to be room for folders and for what a file system needs.
+const MARGIN: u64 = 16_000_000;
+/// Files take whole blocks.
+const BLOCK: u64 = 4096;
+
+impl AsideDir {
+    /// The copy of what was set aside under this stamp, as the helper sees it.
+    pub fn copy(&self, stamp: &str) -> String {
+        format!("{}/{}", self.path, names::copy(stamp))
+    }
+
+    /// What the node itself calls a path that the helper sees here.
+    pub(crate) fn named_on_node(&self, path: &str) -> String {
+        let rest = path.strip_prefix(&self.path).unwrap_or_default();
+        format!("{}{rest}", self.on_node)
+    }
+
+    /// Whether it is the data folder, or lies in it.
+    pub(crate) fn is_inside_data(&self) -> bool {
+        let rest = self.on_node.strip_prefix(&self.origin);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// What is asked about it.
+    pub(super) fn questions<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
+        [
+            vec!["stat", &self.path],
+            vec!["space", &self.path],
+            vec!["probe", &self.path, "--like", member],
+        ]
+    }
+
+    /// Whether a line answers one of these.
+    pub(super) fn is_meant(&self, line: &Outcome) -> bool {
+        match line {
+            Outcome::Stat(stat) => stat.path == self.path,
+            Outcome::Space { path, .. }
+            | Outcome::Probe { path, .. }
+            | Outcome::Failed { path, .. } => *path == self.path,
+            _ => false,
+        }
+    }
+
+    /// Why the data cannot go there, by `answers`; `takes` bytes are to be copied from `device`.
+    fn fault(&self, answers: &[Outcome], device: Option<u64>, takes: u64) -> Option<Fault> {
+        if self.is_inside_data() {
+            return Some(("is in the data directory itself".to_owned(), ELSEWHERE));
+        }
+        answers.iter().find_map(|answer| match answer {
+            Outcome::Stat(stat) => match stat.kind {
+                Kind::Folder if Some(stat.device) == device => Some((
+                    "is on the same file system as the data".to_owned(),
+                    "omit `--aside-dir` to rename the data in place, which needs no space, or choose a directory on another disk",
+                )),
+                Kind::Folder => None,
+                Kind::Absent => Some(("is not there".to_owned(), MISSING)),
+                Kind::Symlink => Some((
+                    "is a symbolic link".to_owned(),
+                    "name the directory that it leads to",
+                )),
+                Kind::File | Kind::Other => Some(("is not a directory".to_owned(), ELSEWHERE)),
+            },
+            Outcome::Space {
+                read_only: true, ..
+            } => Some(("is on a file system that is mounted read-only".to_owned(), ELSEWHERE)),
+            // Nothing is left to go there, or it is under way and has taken its room already.
+            Outcome::Space { .. } | Outcome::Probe { .. } if takes == 0 => None,
+            Outcome::Space {
+                in_memory: true, ..
+            } => Some((
+                "is in memory: a restart of the node would delete the data".to_owned(),
+                ELSEWHERE,
+            )),
+            Outcome::Space { free_bytes, .. } if *free_bytes < takes.saturating_add(MARGIN) => {
+                Some((
+                    format!(
+                        "has {} MB free, and the copy takes {} MB",
+                        free_bytes / 1_000_000,
+                        takes.saturating_add(MARGIN).div_ceil(1_000_000)
+                    ),
+                    ELSEWHERE,
+                ))
+            }
+            Outcome::Probe { full: true, .. } => Some(("is full".to_owned(), ELSEWHERE)),
+            Outcome::Failed { tried, errno, .. } => Some((
+                format!(
+                    "cannot hold the data, because {tried} fails: {}",
+                    std::io::Error::from_raw_os_error(*errno)
+                ),
+                "name a directory in which root can create files and change their owner (NFS needs `no_root_squash`)",
+            )),
+            _ => None,
+        })
+    }
+}
+
+/// What is wrong with the folder, and what to do.
+type Fault = (String, &'static str);
+
+const ELSEWHERE: &str = "name a directory on another disk of the node";
+const MISSING: &str =
+    "create or mount it on the node; the tool does not create it, in case a mount is missing";
+
+/// What the folder and the data are like, and what forbids the copy. `lines` are about the data,
+/// `answers` about the folder.
+pub(super) fn judge(
+    aside: &AsideDir,
+    places: &Places,
+    lines: &[Outcome],
+    answers: &[Outcome],
+    place: &str,
+) -> (AsideView, Vec<Obstacle>) {
+    let device = lines.iter().find_map(|line| match line {
+        Outcome::Stat(stat) if stat.path == places.data_dir => Some(stat.device),
+        _ => None,
+    });
+    let loads = places.to_set_aside();
+    let entries: Vec<&Stat> = lines
+        .iter()
+        .filter_map(|line| match line {
+            Outcome::Entry(stat) => Some(stat),
+            _ => None,
+        })
+        .filter(|stat| {
+            let rest = |load: &String| stat.path.strip_prefix(load.as_str());
+            loads.iter().filter_map(rest).any(|r| r.starts_with('/'))
+        })
+        .collect();
+    let view = AsideView {
+        folder: aside.on_node.clone(),
+        takes_bytes: entries.iter().map(|stat| takes(stat)).sum(),
+        frees_bytes: entries
+            .iter()
+            .filter(|stat| Some(stat.device) == device)
+            .map(|stat| stat.disk_bytes)
+            .sum(),
+    };
+    let unfit = aside
+        .fault(answers, device, view.takes_bytes)
+        .map(|(what, remedy)| unfit(place, &aside.on_node, &what, remedy));
+    let odd = entries.iter().find_map(|stat| uncopyable(stat));
+    let odd = odd.map(|what| Obstacle {
+        refusal: RefusalId::DataNotCopyable,
+        sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
+        remedy:
+            "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
+                .to_owned(),
+    });
+    (view, unfit.into_iter().chain(odd).collect())
+}
+
+/// The folder cannot take the data.
+pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::AsideDir,
+        sentence: format!("{place}: \"{folder}\", the directory of `--aside-dir`, {what}"),
+        remedy: remedy.to_owned(),
+    }
+}
+
+/// The folder is not there.
+pub fn missing(place: &str, folder: &str) -> Obstacle {
+    unfit(place, folder, "is not there", MISSING)
+}
+
+/// Bytes that a copy takes: every byte of a file is written, also where the original has only set them
+/// aside (WAL segments) or has holes.
+fn takes(stat: &Stat) -> u64 {
+    match stat.kind {
+        Kind::File => stat.size_bytes.next_multiple_of(BLOCK),
+        _ => BLOCK,
+    }
+}
+
+/// Why a copy would be something else, or the original could not be removed.
+pub(super) fn uncopyable(stat: &Stat) -> Option<String> {
+    let what = match stat.kind {
+        // The helper's reader puts this character where a name is no text.
+        _ if stat.path.contains(char::REPLACEMENT_CHARACTER) => {
+            "has a name that is not valid UTF-8"
+        }
+        _ if stat.immutable => "cannot be removed (`lsattr`)",
+        Kind::File if stat.links > 1 => "has hard links",
+        Kind::File | Kind::Folder => return None,
+        Kind::Symlink => "is a symbolic link",
+        Kind::Other | Kind::Absent => "is a socket, a pipe or a device",
+    };
+    Some(format!("\"{}\" {what}", stat.path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DATA: &str = concat!(
+        r#"{"did":"stat","path":"/d","kind":"folder","device":1,"ok":true}"#,
+        "\n",
+        r#"{"did":"entry","path":"/d/member","kind":"folder","device":1,"disk_bytes":4096}"#,
+        "\n",
+        r#"{"did":"entry","path":"/d/member/0.wal","kind":"file","links":1,"device":1,"size_bytes":64000000,"disk_bytes":4096}"#,
+        "\n",
+        r#"{"did":"entry","path":"/d/member/db","kind":"file","links":1,"device":1,"size_bytes":5000,"disk_bytes":20480}"#,
+        "\n",
+        r#"{"did":"entry","path":"/d/member.old","kind":"symlink","device":1}"#,
+    );
+
+    fn judged(more: &str, answers: &str, folder: &str) -> (AsideView, Vec<(RefusalId, String)>) {
+        let aside = AsideDir {
+            path: "/there".to_owned(),
+            on_node: folder.to_owned(),
+            origin: "/var/lib/etcd".to_owned(),
+        };
+        let places = Places {
+            is_nested: false,
+            data_dir: "/d".to_owned(),
+            wal_dir: None,
+            certificates: Vec::new(),
+            tls_files: Vec::new(),
+            aside: Some(aside.clone()),
+        };
+        let lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
+        let answers = node_helper::parse(answers).unwrap();
+        assert!(answers.iter().all(|answer| aside.is_meant(answer)));
+        let (view, found) = judge(&aside, &places, &lines, &answers, "here");
+        let found = found.into_iter().map(|o| (o.refusal, o.sentence));
+        (view, found.collect())
+    }
+
+    fn answers(device: u64, free: u64) -> String {
+        format!(
+            r#"{{"did":"stat","path":"/there","kind":"folder","device":{device},"mount_point":true,"ok":true}}
+               {{"did":"space","path":"/there","ok":true,"free_bytes":{free},"total_bytes":9,"free_inodes":1,"read_only":false}}
+               {{"did":"probe","path":"/there","ok":true,"full":false}}"#
+        )
+    }
+
+    #[test]
+    fn a_copy_takes_every_byte_and_frees_only_what_was_allocated() {
+        let (view, found) = judged("", &answers(2, 90_000_000), "/mnt/b");
+        assert_eq!(found, []);
+        assert_eq!(view.takes_bytes, 64_000_000 + 8192);
+        assert_eq!(view.frees_bytes, 4096 + 20480);
+    }
+
+    #[test]
+    fn a_folder_that_cannot_take_the_data_is_refused_with_the_reason() {
+        let refused = |answers: &str, folder: &str, reason: &str| {
+            let (_, found) = judged("", answers, folder);
+            let [(id, sentence)] = &found[..] else {
+                panic!("{reason}: {found:?}");
+            };
+            assert_eq!(*id, RefusalId::AsideDir);
+            assert!(sentence.contains(reason), "{sentence}");
+        };
+        let good = answers(2, 90_000_000);
+        refused(&answers(1, 90_000_000), "/mnt/b", "same file system");
+        refused(&answers(2, 70_000_000), "/mnt/b", "has 70 MB free");
+        refused(&good, "/var/lib/etcd", "in the data directory");
+        refused(&good, "/var/lib/etcd/b", "in the data directory");
+        let absent = r#"{"did":"stat","path":"/there","kind":"absent","ok":true}"#;
+        refused(absent, "/mnt/b", "is not there");
+        let squashed = r#"{"did":"probe","path":"/there","ok":false,"tried":"chown","errno":1}"#;
+        refused(squashed, "/mnt/b", "chown fails");
+        assert_eq!(judged("", &good, "/var/lib/etcd-b").1, []);
+    }
+
+    #[test]
+    fn what_would_be_something_else_in_the_copy_is_refused() {
+        let good = answers(2, 90_000_000);
+        for (facts, reason) in [
+            (r#""kind":"symlink""#, "symbolic link"),
+            (r#""kind":"other""#, "socket"),
+            (r#""kind":"file","links":2"#, "hard links"),
+            (r#""kind":"file","links":1,"immutable":true"#, "lsattr"),
+        ] {
+            let entry = format!(r#"{{"did":"entry","path":"/d/member/x",{facts}}}"#);
+            let (_, found) = judged(&entry, &good, "/mnt/b");
+            assert_eq!(found.len(), 1, "{found:?}");
+            assert_eq!(found[0].0, RefusalId::DataNotCopyable);
+            assert!(found[0].1.contains(reason), "{found:?}");
+        }
+    }
+}

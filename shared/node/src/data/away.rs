@@ -1,0 +1,377 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `--aside-dir`: what was set aside beside the data goes to another file system. It is copied, read back
+//! and compared; only then, by another call, the original is removed. Until that call nothing is
+//! different from data that was set aside and stays.
+//!
+//! All of it is made of small requests that can be repeated: a large database takes longer than one may,
+//! and a person can stop in between.
+
+use std::collections::BTreeMap;
+
+use node_helper::{Kind, Outcome, Stat};
+
+use super::aside_dir::uncopyable;
+use super::hold::hold_aside;
+use super::names;
+use super::places::Places;
+use crate::transport::{HelperRunner, check};
+use crate::{Leftover, LeftoverKind, NodeError, Watch};
+
+/// Bytes that one request copies or compares: a slow disk does that, too, before a request is given up.
+const PART: u64 = 64 << 20;
+/// Characters of words in one request: an API server gets them in an URL.
+const WORDS: usize = 4000;
+/// The file in a copy that says where it came from.
+const ORIGIN: &str = "origin";
+
+/// A folder that was set aside.
+struct Load {
+    /// Where it is.
+    from: String,
+    /// What it is called in the copy.
+    name: &'static str,
+}
+
+/// One command for the helper.
+struct Task {
+    words: Vec<String>,
+    /// What it copies or compares.
+    bytes: u64,
+}
+
+impl Task {
+    fn new<const N: usize>(words: [&str; N]) -> Self {
+        Self {
+            words: words.map(str::to_owned).to_vec(),
+            bytes: 0,
+        }
+    }
+}
+
+/// Copies what was set aside under `since` or later, reads the copies back from their disk and compares
+/// them. Nothing is removed but an unfinished copy of an interrupted run. Returns the pairs (what was set
+/// aside, its copy as the node names it).
+///
+/// # Errors
+/// A copy failed or differs, another process holds the database, or `watch` wants an end.
+pub async fn copy_away(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    since: &str,
+    watch: Watch<'_>,
+) -> Result<Vec<(String, String)>, NodeError> {
+    let Some(aside) = &places.aside else {
+        return Ok(Vec::new());
+    };
+    let mut copied = Vec::new();
+    for (stamp, loads) in loads(runner, places, since).await? {
+        if let Some(member) = loads.iter().find(|load| load.name == names::IN_COPY[0]) {
+            hold_aside(runner, &places.inside(&member.from, "snap/db")).await?;
+        }
+        let whole = aside.copy(&stamp);
+        let stat = check(runner.place(), runner.run(&["stat", &whole], None).await?)?;
+        let is_absent =
+            |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
+        let is_new = stat.iter().any(is_absent);
+        let target = if is_new {
+            format!("{whole}{}", names::PARTIAL)
+        } else {
+            whole.clone()
+        };
+        let (mut make, mut compare) = (Vec::new(), Vec::new());
+        for load in &loads {
+            let to = format!("{target}/{}", load.name);
+            let entries = entries(runner, load).await?;
+            plan_copy(&load.from, &to, &entries, &mut make, &mut compare);
+            copied.push((
+                load.from.clone(),
+                aside.named_on_node(&format!("{whole}/{}", load.name)),
+            ));
+        }
+        if is_new {
+            // What an interrupted run had copied is not believed.
+            let words = ["remove-aside", &target, "--", "mkdir", &target];
+            check(runner.place(), runner.run(&words, None).await?)?;
+            let note = format!("{target}/{ORIGIN}");
+            let words = ["write", &note, "--from", runner.content_path()];
+            let text = format!("{}\n", aside.origin);
+            let lines = runner.run(&words, Some(text.as_bytes())).await?;
+            check(runner.place(), lines)?;
+            make.append(&mut compare);
+        }
+        // A whole copy has its name only after it was compared; what is left of the original is compared
+        // with it once more, for time has passed.
+        let tasks = if is_new { make } else { compare };
+        work(runner, &tasks, watch).await?;
+        if is_new {
+            let lines = runner.run(&["rename", &target, &whole], None).await?;
+            check(runner.place(), lines)?;
+        }
+    }
+    Ok(copied)
+}
+
+/// Removes what [`copy_away`] has just copied or compared, file by file, under etcd's lock on its
+/// database, and nothing that came there since.
+///
+/// # Errors
+/// A file has no copy of its size, or cannot be removed; what is left is still there.
+pub async fn remove_copied(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    since: &str,
+) -> Result<(), NodeError> {
+    let Some(aside) = &places.aside else {
+        return Ok(());
+    };
+    for (stamp, loads) in loads(runner, places, since).await? {
+        let (mut files, mut folders) = (Vec::new(), Vec::new());
+        for load in &loads {
+            let copy = format!("{}/{}", aside.copy(&stamp), load.name);
+            folders.push(Task::new(["remove-copied", &load.from, &copy]));
+            for stat in entries(runner, load).await? {
+                let rest = stat.path.strip_prefix(&load.from).unwrap_or_default();
+                let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{rest}")]);
+                if stat.kind == Kind::Folder {
+                    folders.push(task);
+                } else {
+                    files.push((stat.path == places.inside(&load.from, "snap/db"), task));
+                }
+            }
+        }
+        // The database last: its lock is held until then. And each folder after what was in it.
+        files.sort_by_key(|(is_database, _)| *is_database);
+        let files = files.into_iter().map(|(_, task)| task);
+        let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
+        work(runner, &tasks, &|_, _| true).await?;
+    }
+    // The room of a file that is removed is free when nobody has it open any more.
+    runner.end_holder().await
+}
+
+/// The copies of this member's data that lie there, unfinished ones among them.
+///
+/// # Errors
+/// They could not be looked at.
+pub async fn copies(
+    runner: &dyn HelperRunner,
+    places: &Places,
+) -> Result<Vec<Leftover>, NodeError> {
+    let Some(aside) = &places.aside else {
+        return Ok(Vec::new());
+    };
+    let words = ["tree", &aside.path, "--flat"];
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let mut found = Vec::new();
+    for line in &lines {
+        let Outcome::Entry(stat) = line else {
+            continue;
+        };
+        if !names::is_copy(stat.path.rsplit('/').next().unwrap_or_default()) {
+            continue;
+        }
+        // Another member's of the same node may lie beside it.
+        let note = format!("{}/{ORIGIN}", stat.path);
+        let words = ["read", &note, "--if-there"];
+        let said = check(runner.place(), runner.run(&words, None).await?)?;
+        let text = node_helper::read_content(&said, &note).unwrap_or_default();
+        if text.trim_ascii_end() == aside.origin.as_bytes() {
+            found.push(Leftover {
+                kind: LeftoverKind::Data,
+                what: "the copy in".to_owned(),
+                name: aside.named_on_node(&stat.path),
+                inner_path: stat.path.clone(),
+            });
+        }
+    }
+    Ok(found)
+}
+
+/// Everything that this run has set aside beside the data, by its stamps.
+async fn loads(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    since: &str,
+) -> Result<BTreeMap<String, Vec<Load>>, NodeError> {
+    let parent = places.wal_parent();
+    let mut words = vec!["tree", &places.data_dir, "--flat"];
+    if let Some(parent) = parent.as_deref().filter(|p| *p != places.data_dir) {
+        words.extend(["--", "tree", parent, "--flat"]);
+    }
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let mut found: BTreeMap<String, Vec<Load>> = BTreeMap::new();
+    for (path, name) in places.to_set_aside().iter().zip(names::IN_COPY) {
+        for line in &lines {
+            if let Outcome::Entry(stat) = line
+                && let Some(stamp) = names::stamp_of(&stat.path, path)
+                && stamp >= since
+            {
+                found.entry(stamp.to_owned()).or_default().push(Load {
+                    from: stat.path.clone(),
+                    name,
+                });
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// What lies in a load, each folder before what is in it.
+async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, NodeError> {
+    let words = ["tree", &load.from];
+    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let mut found = Vec::new();
+    for line in lines {
+        match line {
+            Outcome::Entry(stat) => {
+                if let Some(why) = uncopyable(&stat) {
+                    return Err(unexpected(runner, format!("{why}: it is not copied")));
+                }
+                found.push(stat);
+            }
+            Outcome::Tree {
+                other_file_systems: 1..,
+                ..
+            } => {
+                let why = format!("another file system is mounted in \"{}\"", load.from);
+                return Err(unexpected(runner, why));
+            }
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// The tasks that copy a folder, and those that compare it.
+fn plan_copy(
+    from: &str,
+    to: &str,
+    entries: &[Stat],
+    make: &mut Vec<Task>,
+    compare: &mut Vec<Task>,
+) {
+    make.push(Task::new(["mkdir", to]));
+    let mut alike = vec![Task::new(["like", from, to])];
+    for stat in entries {
+        let path = stat.path.as_str();
+        let copy = format!("{to}{}", path.strip_prefix(from).unwrap_or_default());
+        alike.push(Task::new(["like", path, &copy]));
+        if stat.kind == Kind::Folder {
+            make.push(Task::new(["mkdir", &copy]));
+            continue;
+        }
+        let mut offset = 0;
+        loop {
+            let length = PART.min(stat.size_bytes - offset);
+            for (verb, tasks) in [("copy-part", &mut *make), ("same", &mut *compare)] {
+                let words = [verb, path, &copy, &offset.to_string(), &length.to_string()];
+                tasks.push(Task {
+                    bytes: length,
+                    ..Task::new(words)
+                });
+            }
+            offset += length;
+            // An empty file has one part, too.
+            if offset >= stat.size_bytes {
+                break;
+            }
+        }
+    }
+    // A folder's times change with what is made in it.
+    make.extend(alike.into_iter().rev());
+}
+
+/// As many tasks as one request may have, again and again.
+fn batches(tasks: &[Task]) -> Vec<&[Task]> {
+    let length = |task: &Task| -> usize { task.words.iter().map(|word| word.len() + 3).sum() };
+    let mut found = Vec::new();
+    let mut rest = tasks;
+    while !rest.is_empty() {
+        let (mut bytes, mut characters) = (0, 0);
+        let fits = |task: &&Task| {
+            bytes += task.bytes;
+            characters += length(task);
+            bytes <= PART && characters <= WORDS
+        };
+        let count = rest.iter().take_while(fits).count().max(1);
+        let (batch, more) = rest.split_at(count);
+        found.push(batch);
+        rest = more;
+    }
+    found
+}
+
+async fn work(
+    runner: &dyn HelperRunner,
+    tasks: &[Task],
+    watch: Watch<'_>,
+) -> Result<(), NodeError> {
+    let all = tasks.iter().map(|task| task.bytes).sum();
+    let mut done = 0;
+    for batch in batches(tasks) {
+        if !watch(done, all) {
+            return Err(NodeError::Stopped);
+        }
+        let commands: Vec<Vec<&str>> = batch
+            .iter()
+            .map(|task| task.words.iter().map(String::as_str).collect())
+            .collect();
+        let lines = runner.run(&commands.join(&"--"), None).await?;
+        let differs = lines.iter().find_map(|line| match line {
+            Outcome::Failed { tried, path, .. } if tried == "compare" => Some(path),
+            _ => None,
+        });
+        if let Some(path) = differs {
+            let why = format!(
+                "the copy \"{path}\" differs from its original, which is kept: the destination disk may be faulty, or someone has changed one of them"
+            );
+            return Err(unexpected(runner, why));
+        }
+        check(runner.place(), lines)?;
+        done += batch.iter().map(|task| task.bytes).sum::<u64>();
+    }
+    Ok(())
+}
+
+fn unexpected(runner: &dyn HelperRunner, why: String) -> NodeError {
+    NodeError::Unexpected {
+        place: runner.place().to_owned(),
+        why,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_file_is_worked_on_in_parts_that_a_slow_disk_gets_done() {
+        let entry = |path: &str, size: u64| {
+            let line = format!(
+                r#"{{"did":"entry","path":"/d/a/{path}","kind":"file","links":1,"size_bytes":{size}}}"#
+            );
+            match node_helper::parse(&line).unwrap().remove(0) {
+                Outcome::Entry(stat) => stat,
+                other => panic!("{other:?}"),
+            }
+        };
+        let mut entries = vec![entry("db", 2 * PART + 5)];
+        entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
+        let (mut make, mut compare) = (Vec::new(), Vec::new());
+        plan_copy("/d/a", "/c/a", &entries, &mut make, &mut compare);
+        let parts: Vec<String> = compare[..3].iter().map(|t| t.words.join(" ")).collect();
+        assert_eq!(parts[1], format!("same /d/a/db /c/a/db {PART} {PART}"));
+        assert_eq!(parts[2], format!("same /d/a/db /c/a/db {} 5", 2 * PART));
+        for tasks in [&make, &compare] {
+            let batches = batches(tasks);
+            let count: usize = batches.iter().map(|batch| batch.len()).sum();
+            assert_eq!(count, tasks.len());
+            for batch in batches {
+                assert!(batch.iter().map(|task| task.bytes).sum::<u64>() <= PART);
+                let words = batch.iter().flat_map(|task| &task.words);
+                assert!(words.map(|word| word.len()).sum::<usize>() <= WORDS);
+            }
+        }
+    }
+}

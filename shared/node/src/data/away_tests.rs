@@ -1,0 +1,353 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `--aside-dir` on real files with the real helper program, cut off before and after each of its
+//! requests.
+
+use std::cell::{Cell, RefCell};
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+
+use async_trait::async_trait;
+use diagnosis::model::RefusalId;
+use node_helper::Outcome;
+
+use super::{AsideDir, Places, copies, copy_away, look, remove_aside, remove_copied, set_aside};
+use crate::transport::HelperRunner;
+use crate::{NodeError, Watch};
+
+const STAMP: &str = "20261122T101530Z";
+const GOES_ON: Watch<'_> = &|_, _| true;
+
+/// The program, written once before anything is spawned: one that a forked child still has open for
+/// writing cannot be run.
+fn program() -> &'static Path {
+    static PROGRAM: OnceLock<(tempfile::TempDir, PathBuf)> = OnceLock::new();
+    let (_, path) = PROGRAM.get_or_init(|| {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("helper");
+        let here = node_helper::Architecture::from_name(std::env::consts::ARCH).unwrap();
+        let mut options = fs::OpenOptions::new();
+        let file = options.create_new(true).write(true).mode(0o755);
+        let mut file = file.open(&path).unwrap();
+        std::io::Write::write_all(&mut file, node_helper::binary(here).unwrap()).unwrap();
+        (folder, path)
+    });
+    path
+}
+
+/// When the tool dies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Death {
+    Before(usize),
+    After(usize),
+    Never,
+}
+
+/// Runs the program here; its holder is a child of this test alone.
+struct TestRunner {
+    content: String,
+    death: Death,
+    requests: Cell<usize>,
+    holder: RefCell<Option<Child>>,
+}
+
+impl TestRunner {
+    fn dead() -> NodeError {
+        NodeError::Unexpected {
+            place: "here".to_owned(),
+            why: "dead".to_owned(),
+        }
+    }
+
+    fn end(&self) {
+        if let Some(mut child) = self.holder.take() {
+            child.kill().unwrap();
+            child.wait().unwrap();
+        }
+    }
+}
+
+impl Drop for TestRunner {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+#[async_trait(?Send)]
+impl HelperRunner for TestRunner {
+    fn place(&self) -> &str {
+        "here"
+    }
+
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let number = self.requests.replace(self.requests.get() + 1);
+        if self.death == Death::Before(number) {
+            return Err(Self::dead());
+        }
+        if let Some(content) = content {
+            fs::write(&self.content, content).unwrap();
+        }
+        let output = Command::new(program()).args(words).output().unwrap();
+        if self.death == Death::After(number) {
+            return Err(Self::dead());
+        }
+        Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
+    }
+
+    fn content_path(&self) -> &str {
+        &self.content
+    }
+
+    async fn program_version(&self, _: &str) -> Result<String, NodeError> {
+        Ok(String::new())
+    }
+
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let mut command = Command::new(program());
+        let mut child = command.args(words).stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        let mut said = BufReader::new(child.stdout.take().unwrap());
+        said.read_line(&mut line).unwrap();
+        self.holder.replace(Some(child));
+        Ok(node_helper::parse(&line).unwrap())
+    }
+
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        Ok(self.holder.borrow().is_some())
+    }
+
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        self.end();
+        Ok(())
+    }
+}
+
+/// A member's data with a write-ahead log of its own, and a folder for its copy.
+struct Scene {
+    folder: tempfile::TempDir,
+    places: Places,
+    /// What there was, by its path in the copy.
+    files: Vec<(String, Vec<u8>)>,
+}
+
+impl Scene {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+        let files = [
+            ("member/snap/db", vec![7; 200_000]),
+            ("member/snap/0-1.snap", b"snapshot".to_vec()),
+            ("member/snap/empty", Vec::new()),
+            ("wal/0.wal", vec![0; 100_000]),
+        ];
+        let files = files.map(|(name, bytes)| (name.to_owned(), bytes)).to_vec();
+        for (name, bytes) in &files {
+            let file = PathBuf::from(path("data")).join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(&file, bytes).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+            let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_007);
+            File::options()
+                .write(true)
+                .open(&file)
+                .unwrap()
+                .set_modified(long_ago)
+                .unwrap();
+        }
+        fs::create_dir(path("there")).unwrap();
+        let places = Places {
+            is_nested: false,
+            data_dir: path("data"),
+            wal_dir: Some(path("data/wal")),
+            certificates: Vec::new(),
+            tls_files: Vec::new(),
+            aside: Some(AsideDir {
+                path: path("there"),
+                on_node: "/mnt/b".to_owned(),
+                origin: "/var/lib/etcd".to_owned(),
+            }),
+        };
+        Self {
+            folder,
+            places,
+            files,
+        }
+    }
+
+    fn runner(&self, death: Death) -> TestRunner {
+        TestRunner {
+            content: self.path("content"),
+            death,
+            requests: Cell::new(0),
+            holder: RefCell::new(None),
+        }
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    /// The whole step, as it is taken.
+    async fn step(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
+        set_aside(runner, &self.places, STAMP).await?;
+        let copied = copy_away(runner, &self.places, STAMP, GOES_ON).await?;
+        remove_copied(runner, &self.places, STAMP).await?;
+        Ok(copied)
+    }
+
+    fn copy(&self, name: &str) -> String {
+        self.path(&format!("there/etcd-before-{STAMP}/{name}"))
+    }
+
+    /// Where an original is at the moment.
+    fn original(&self, name: &str) -> Option<PathBuf> {
+        let (folder, rest) = name.split_once('/').unwrap();
+        let places = [folder.to_owned(), format!("{folder}.before-{STAMP}")];
+        let mut paths = places
+            .iter()
+            .map(|folder| PathBuf::from(self.path(&format!("data/{folder}/{rest}"))));
+        paths.find(|path| path.exists())
+    }
+
+    /// Every file is whole where it was, or in a copy that has its final name.
+    fn assert_nothing_is_lost(&self, at: &str) {
+        for (name, bytes) in &self.files {
+            let path = self.original(name);
+            let path = path.unwrap_or_else(|| PathBuf::from(self.copy(name)));
+            assert!(
+                fs::read(path).is_ok_and(|read| read == *bytes),
+                "{at}: {name}"
+            );
+        }
+    }
+
+    fn assert_moved(&self, at: &str) {
+        for (name, bytes) in &self.files {
+            assert_eq!(self.original(name), None, "{at}: {name}");
+            assert!(fs::read(self.copy(name)).unwrap() == *bytes, "{at}: {name}");
+            let facts = fs::metadata(self.copy(name)).unwrap();
+            assert_eq!(facts.mode() & 0o7777, 0o640, "{at}: {name}");
+            assert_eq!(facts.mtime(), 1_000_000_007, "{at}: {name}");
+        }
+        let left = fs::read_dir(self.path("data")).unwrap().count();
+        assert_eq!(left, 0, "{at}");
+        assert_eq!(fs::read_dir(self.path("there")).unwrap().count(), 1, "{at}");
+    }
+}
+
+/// What the folder is asked is answered beside what is asked of the data, and neither is taken for the
+/// other.
+#[tokio::test]
+async fn a_folder_on_the_datas_own_disk_is_refused() {
+    let mut scene = Scene::new();
+    let runner = scene.runner(Death::Never);
+    let seen = look(&runner, &scene.places).await.unwrap();
+    let [obstacle] = &seen.obstacles[..] else {
+        panic!("{:?}", seen.obstacles);
+    };
+    assert_eq!(obstacle.refusal, RefusalId::AsideDir);
+    assert!(
+        obstacle.sentence.contains("same file system"),
+        "{obstacle:?}"
+    );
+    assert!(seen.view.member_present && seen.view.wal_present);
+    assert!(seen.view.aside.unwrap().takes_bytes > 300_000);
+
+    scene.places.aside.as_mut().unwrap().path = scene.path("nowhere");
+    let seen = look(&runner, &scene.places).await.unwrap();
+    assert!(
+        seen.obstacles[0].sentence.contains("is not there"),
+        "{:?}",
+        seen.obstacles
+    );
+    assert!(!Path::new(&scene.path("nowhere")).exists());
+}
+
+#[tokio::test]
+async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
+    let scene = Scene::new();
+    let runner = scene.runner(Death::Never);
+    let copied = scene.step(&runner).await.unwrap();
+    scene.assert_moved("at once");
+    let copy = format!("/mnt/b/etcd-before-{STAMP}/member");
+    assert_eq!(
+        copied[0],
+        (scene.path(&format!("data/member.before-{STAMP}")), copy)
+    );
+    assert!(runner.holder.borrow().is_none(), "the room is free");
+
+    // It can be removed by its name, and another member's is not shown.
+    let found = copies(&runner, &scene.places).await.unwrap();
+    assert_eq!(found.len(), 1);
+    assert_eq!(found[0].name, format!("/mnt/b/etcd-before-{STAMP}"));
+    let mut others = scene.places.clone();
+    others.aside.as_mut().unwrap().origin = "/var/lib/etcd-2".to_owned();
+    assert_eq!(copies(&runner, &others).await.unwrap(), []);
+    remove_aside(&runner, &found[0].inner_path).await.unwrap();
+    assert_eq!(copies(&runner, &scene.places).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
+    for number in 0.. {
+        let mut has_died = false;
+        for death in [Death::Before(number), Death::After(number)] {
+            let at = format!("{death:?}");
+            let scene = Scene::new();
+            has_died = scene.step(&scene.runner(death)).await.is_err();
+            scene.assert_nothing_is_lost(&at);
+            scene.step(&scene.runner(Death::Never)).await.unwrap();
+            scene.assert_moved(&at);
+        }
+        if !has_died {
+            assert!(number > 10, "only {number} requests");
+            return;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_copy_that_differs_costs_nothing_of_the_original() {
+    let scene = Scene::new();
+    let runner = scene.runner(Death::Never);
+    set_aside(&runner, &scene.places, STAMP).await.unwrap();
+    copy_away(&runner, &scene.places, STAMP, GOES_ON)
+        .await
+        .unwrap();
+    let copy = scene.copy("member/snap/db");
+    let mut bytes = fs::read(&copy).unwrap();
+    bytes[150_000] ^= 1;
+    fs::write(&copy, bytes).unwrap();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
+    assert!(error.contains("differs from its original"), "{error}");
+    scene.assert_nothing_is_lost("differs");
+
+    // What has come there since the copy stays, too.
+    fs::remove_file(&copy).unwrap();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
+    assert!(error.contains("No such file"), "{error}");
+    scene.assert_nothing_is_lost("not copied");
+}
+
+#[tokio::test]
+async fn it_stops_when_it_is_told_to_and_while_another_process_has_the_database() {
+    let scene = Scene::new();
+    let runner = scene.runner(Death::Never);
+    set_aside(&runner, &scene.places, STAMP).await.unwrap();
+    let stopped = copy_away(&runner, &scene.places, STAMP, &|_, _| false).await;
+    assert!(matches!(stopped, Err(NodeError::Stopped)), "{stopped:?}");
+    scene.assert_nothing_is_lost("stopped");
+
+    runner.end();
+    let held = File::open(scene.original("member/snap/db").unwrap()).unwrap();
+    held.try_lock().unwrap();
+    let error = scene.step(&runner).await.unwrap_err().to_string();
+    assert!(error.ends_with("(data-in-use)"), "{error}");
+    held.unlock().unwrap();
+    scene.step(&runner).await.unwrap();
+    scene.assert_moved("after all");
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{Refusal, RefusalId};
+use node_helper::Outcome;
+
+use super::names;
+use super::places::Places;
+use crate::transport::{HelperRunner, check};
+use crate::view::LockHolder;
+use crate::{NodeError, RunRecord};
+
+/// Writes the lock file beside the data.
+///
+/// # Errors
+/// Another run's lies there (a refusal), or it cannot be written.
+pub async fn write_lock(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    holder: &LockHolder,
+) -> Result<(), NodeError> {
+    let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
+    if write(runner, places, names::LOCK_FILE, &content, true).await? {
+        return Ok(());
+    }
+    let path = places.beside(names::LOCK_FILE);
+    let lines = check(runner.place(), runner.run(&["read", &path], None).await?)?;
+    let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
+    let theirs = read_lock(&bytes);
+    if theirs.run == holder.run {
+        // An earlier life's: whoever takes the locks has made sure that it is over.
+        let written = write(runner, places, names::LOCK_FILE, &content, false).await;
+        return written.map(drop);
+    }
+    Err(NodeError::Refused(Box::new(Refusal::new(
+        RefusalId::AnotherReplace,
+        format!(
+            "{} has the lock file of a replacement started by {} at {} (run {})",
+            runner.place(),
+            theirs.who,
+            theirs.since,
+            theirs.run
+        ),
+        "wait for that replacement to finish, or resume it",
+    ))))
+}
+
+/// Who wrote a lock file; one that cannot be read is still a lock.
+pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
+    serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
+        run: "unknown".to_owned(),
+        who: "an unknown user".to_owned(),
+        since: "an unknown time".to_owned(),
+        ..LockHolder::default()
+    })
+}
+
+/// Writes the run record beside the data.
+///
+/// # Errors
+/// It cannot be written.
+pub async fn write_record(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    record: &RunRecord,
+) -> Result<(), NodeError> {
+    let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
+    write(runner, places, names::RECORD_FILE, &content, false)
+        .await
+        .map(drop)
+}
+
+/// Takes lock file and record away.
+///
+/// # Errors
+/// They are there and cannot be removed.
+pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+    let (lock, record) = (
+        places.beside(names::LOCK_FILE),
+        places.beside(names::RECORD_FILE),
+    );
+    let words = ["release", &lock, "--", "release", &record];
+    let lines = runner.run(&words, None).await?;
+    check(runner.place(), lines).map(drop)
+}
+
+/// Whether it was written: with `new` an existing file is left as it is. A full disk is an error of its
+/// own.
+async fn write(
+    runner: &dyn HelperRunner,
+    places: &Places,
+    name: &str,
+    content: &[u8],
+    new: bool,
+) -> Result<bool, NodeError> {
+    let path = places.beside(name);
+    let from = runner.content_path();
+    let mut words = vec!["write", &path, "--from", from, "--mode", "600"];
+    if new {
+        words.push("--new");
+    }
+    let lines = runner.run(&words, Some(content)).await?;
+    // ENOSPC, EDQUOT
+    let is_full = |line: &Outcome| {
+        matches!(
+            line,
+            Outcome::Failed {
+                errno: 28 | 122,
+                ..
+            }
+        )
+    };
+    if lines.iter().any(is_full) {
+        return Err(NodeError::Full {
+            place: runner.place().to_owned(),
+            path,
+        });
+    }
+    let exists = lines
+        .iter()
+        .any(|line| matches!(line, Outcome::Failed { errno: 17, tried, .. } if tried == "rename"));
+    if exists {
+        return Ok(false);
+    }
+    check(runner.place(), lines).map(|_| true)
+}
+
+fn unexpected(runner: &dyn HelperRunner, why: &dyn std::fmt::Display) -> NodeError {
+    NodeError::Unexpected {
+        place: runner.place().to_owned(),
+        why: why.to_string(),
+    }
+}

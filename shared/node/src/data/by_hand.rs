@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::shell::quote;
+
+use super::names;
+use crate::view::DataView;
+
+/// What an operator would type on the node to set the data aside.
+pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {
+    let renamed = data.paths_on_node.iter().map(|path| {
+        let to = names::aside(path, stamp);
+        format!("mv -nT {} {}", quote(path), quote(&to))
+    });
+    let mut commands: Vec<String> = renamed.collect();
+    if let Some(aside) = &data.aside {
+        let copy = format!("{}/{}", aside.folder, names::copy(stamp));
+        commands.push(format!("mkdir -m 700 {}", quote(&copy)));
+        for (path, name) in data.paths_on_node.iter().zip(names::IN_COPY) {
+            let from = quote(&names::aside(path, stamp));
+            let to = quote(&format!("{copy}/{name}"));
+            commands.push(format!(
+                "cp -a {from} {to} && sync && diff -r {from} {to} && rm -r {from}"
+            ));
+        }
+    }
+    commands
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{Refusal, RefusalId};
+use node_helper::{Kind, Outcome};
+
+use super::places::Places;
+use crate::NodeError;
+use crate::transport::{HelperRunner, check};
+
+/// Takes the exclusive lock that etcd takes on its database, in a process that outlives this one;
+/// where there is no database there is nothing to hold.
+///
+/// # Errors
+/// Another process holds it (a refusal), or it could not be taken.
+pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+    if runner.holder_runs().await? {
+        return Ok(());
+    }
+    take(runner, &places.database()).await
+}
+
+/// The same on a database that was set aside. Who held it until now may have held another one: that is
+/// ended first.
+///
+/// # Errors
+/// As [`hold`].
+pub(super) async fn hold_aside(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+    runner.end_holder().await?;
+    take(runner, database).await
+}
+
+async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+    let lines = runner.run(&["stat", database], None).await?;
+    let is_absent =
+        |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
+    if lines.iter().any(is_absent) {
+        return Ok(());
+    }
+    let said = runner.start_holder(&["lock", database]).await?;
+    match said.first() {
+        Some(Outcome::Lock { .. }) => Ok(()),
+        Some(Outcome::Failed {
+            held_by_another: true,
+            ..
+        }) => {
+            runner.end_holder().await?;
+            Err(NodeError::Refused(Box::new(Refusal::new(
+                RefusalId::DataInUse,
+                format!(
+                    "another process holds the database \"{database}\" of {}",
+                    runner.place()
+                ),
+                "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing",
+            ))))
+        }
+        _ => {
+            let failed = check(runner.place(), said);
+            runner.end_holder().await?;
+            failed?;
+            Err(NodeError::Unexpected {
+                place: runner.place().to_owned(),
+                why: "the lock on the database could not be taken".to_owned(),
+            })
+        }
+    }
+}

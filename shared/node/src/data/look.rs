@@ -1,0 +1,332 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::RefusalId;
+use node_helper::{Kind, Outcome, Stat};
+
+use super::places::Places;
+use super::{aside_dir, beside, certificates, identity, names, tls_files};
+use crate::transport::HelperRunner;
+use crate::view::{DataView, LockHolder, Obstacle};
+use crate::{NodeError, RunRecord};
+
+/// What was seen beside the data besides the data itself.
+#[derive(Clone, Debug, Default)]
+pub struct Seen {
+    /// The data.
+    pub view: DataView,
+    /// The lock file.
+    pub lock: Option<LockHolder>,
+    /// The run record.
+    pub record: Option<RunRecord>,
+    /// What forbids the work.
+    pub obstacles: Vec<Obstacle>,
+}
+
+/// Looks at the data, and at the other files that etcd needs.
+///
+/// # Errors
+/// The helper could not be run.
+pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, NodeError> {
+    let (member, wal, parent) = (places.member(), places.wal(), places.wal_parent());
+    let (lock, record) = (
+        places.beside(names::LOCK_FILE),
+        places.beside(names::RECORD_FILE),
+    );
+    let data_dir = places.data_dir.as_str();
+    let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member]];
+    if let Some(wal) = &places.wal_dir {
+        commands.push(vec!["stat", wal]);
+    }
+    if let Some(parent) = parent.as_deref().filter(|parent| *parent != data_dir) {
+        commands.push(vec!["stat", parent]);
+    }
+    commands.push(vec!["space", data_dir]);
+    commands.push(vec!["read", &lock, "--if-there"]);
+    commands.push(vec!["read", &record, "--if-there"]);
+    commands.push(vec!["head", &wal, ".wal"]);
+    commands.push(vec!["tree", data_dir]);
+    // What fails keeps the commands after it from running: the probes come last.
+    if let Some(wal) = &places.wal_dir
+        && !wal.starts_with(&format!("{data_dir}/"))
+    {
+        commands.push(vec!["tree", wal, "--if-there"]);
+    }
+    commands.push(vec!["probe", data_dir]);
+    if let Some(parent) = parent.as_deref().filter(|parent| *parent != data_dir) {
+        commands.push(vec!["tree", parent, "--flat", "--if-there"]);
+        commands.push(vec!["probe", parent]);
+        commands.push(vec!["space", parent]);
+    }
+    // One that lies in the data folder is no other place, and is not asked about.
+    let aside = places.aside.as_ref().filter(|dir| !dir.is_inside_data());
+    if let Some(aside) = aside {
+        commands.extend(aside.questions(&member));
+    }
+    for (_, path) in &places.certificates {
+        commands.push(vec!["read", path, "--if-there"]);
+    }
+    let lines = runner.run(&commands.join(&"--"), None).await?;
+    let (of_aside, lines): (Vec<_>, Vec<_>) = lines
+        .into_iter()
+        .partition(|line| aside.is_some_and(|aside| aside.is_meant(line)));
+    let mut seen = interpret(&lines, places, runner.place());
+    if let Some(aside) = &places.aside {
+        let judged = aside_dir::judge(aside, places, &lines, &of_aside, runner.place());
+        seen.view.aside = Some(judged.0);
+        seen.obstacles.extend(judged.1);
+    }
+    seen.obstacles
+        .extend(tls_files::missing(runner, &places.tls_files).await?);
+    // A lock that cannot be read is still one.
+    seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| beside::read_lock(&bytes));
+    seen.view.certificates = certificates::found(&lines, places);
+    seen.record = node_helper::read_content(&lines, &record)
+        .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    if seen.view.member_present || seen.view.wal_present {
+        match node_helper::read_content(&lines, &wal) {
+            Some(bytes) => {
+                seen.view.identity = identity::parse(&bytes);
+                if seen.view.identity.is_none() {
+                    seen.view.identity_error =
+                        Some("its write-ahead log holds no readable metadata".to_owned());
+                }
+            }
+            None => {
+                seen.view.identity_error =
+                    Some(format!("there is no readable write-ahead log in \"{wal}\""));
+            }
+        }
+    }
+    Ok(seen)
+}
+
+fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
+    let member = places.member();
+    let mut seen = Seen {
+        view: DataView {
+            data_dir: places.data_dir.clone(),
+            wal_dir: places.wal_dir.clone(),
+            ..DataView::default()
+        },
+        ..Seen::default()
+    };
+    let data_dir = lines.iter().find_map(|line| match line {
+        Outcome::Stat(stat) if stat.path == places.data_dir && stat.kind != Kind::Absent => {
+            Some(stat)
+        }
+        _ => None,
+    });
+    let above_wal = places.wal_parent();
+    let above_wal = above_wal.filter(|parent| *parent != places.data_dir);
+    let device_of = |folder: &str| {
+        lines.iter().find_map(|line| match line {
+            Outcome::Stat(stat) if stat.path == folder => Some(stat.device),
+            _ => None,
+        })
+    };
+    for line in lines {
+        match line {
+            Outcome::Stat(stat) if Some(&stat.path) == above_wal.as_ref() => {}
+            Outcome::Stat(stat) => {
+                let above = match &above_wal {
+                    Some(parent) if Some(&stat.path) == places.wal_dir.as_ref() => parent,
+                    _ => &places.data_dir,
+                };
+                let device = device_of(above);
+                if let Some(obstacle) = stat_obstacle(stat, places, device, place) {
+                    seen.obstacles.push(obstacle);
+                }
+                if stat.path == member {
+                    seen.view.member_present = stat.kind != Kind::Absent;
+                }
+            }
+            Outcome::Entry(stat) => {
+                let name = stat.path.rsplit('/').next().unwrap_or_default();
+                let parent = stat
+                    .path
+                    .strip_suffix(name)
+                    .map(|p| p.trim_end_matches('/'));
+                if stat.path.starts_with(&format!("{member}/")) {
+                    seen.view.disk_bytes += stat.disk_bytes;
+                } else if names::is_aside(&stat.path, &member)
+                    || names::is_aside(&stat.path, &places.beside(names::RECOVERY_DIRECTORY))
+                {
+                    seen.view.set_aside.push(stat.path.clone());
+                }
+                if let Some((folder, base)) = places
+                    .wal_dir
+                    .as_deref()
+                    .and_then(|wal| wal.rsplit_once('/'))
+                    && parent == Some(folder)
+                    && names::is_aside(name, base)
+                {
+                    seen.view.set_aside.push(stat.path.clone());
+                }
+                if places
+                    .wal_dir
+                    .as_ref()
+                    .is_some_and(|wal| stat.path.starts_with(&format!("{wal}/")))
+                {
+                    seen.view.wal_present = true;
+                    seen.view.disk_bytes += stat.disk_bytes;
+                }
+            }
+            Outcome::Space {
+                path, free_bytes, ..
+            } if *path != places.data_dir => seen.view.wal_free_bytes = Some(*free_bytes),
+            Outcome::Space {
+                free_bytes,
+                total_bytes,
+                read_only,
+                ..
+            } => {
+                seen.view.free_bytes = *free_bytes;
+                seen.view.total_bytes = *total_bytes;
+                if *read_only {
+                    seen.obstacles.push(Obstacle {
+                        refusal: RefusalId::DataNotWritable,
+                        sentence: format!(
+                            "{place}: the file system of its data is mounted read-only"
+                        ),
+                        remedy: "check `dmesg` for file system errors, then remount it writable"
+                            .to_owned(),
+                    });
+                }
+            }
+            Outcome::Failed {
+                command,
+                path,
+                tried,
+                errno,
+                ..
+            } if data_dir.is_some()
+                && command != "head"
+                && !places.certificates.iter().any(|(_, own)| own == path) =>
+            {
+                // What cannot be read of the log or a certificate is no obstacle to setting the data
+                // aside.
+                seen.obstacles
+                    .push(failure(place, command, path, tried, *errno));
+            }
+            // A rename needs no room; but then what is set aside has to leave.
+            Outcome::Probe { path, full: true } if places.aside.is_none() => {
+                seen.obstacles
+                    .push(failure(place, "probe", path, "write", 28));
+            }
+            Outcome::Tree {
+                path,
+                other_file_systems: 1..,
+                ..
+            } if *path == places.data_dir => seen.obstacles.push(mount_inside(place, path)),
+            _ => {}
+        }
+    }
+    seen
+}
+
+/// A file system mounted inside would stay where it is when the folder around it is renamed, and
+/// the new member would find what is on it.
+pub fn mount_inside(place: &str, path: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::DataMountPoint,
+        sentence: format!("{place}: another file system is mounted inside \"{path}\""),
+        remedy: "mount its parent directory instead, or give the write-ahead log a `--wal-dir` of its own outside the data directory".to_owned(),
+    }
+}
+
+/// What has to be renamed is a mount point.
+pub fn mount_point(place: &str, path: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::DataMountPoint,
+        sentence: format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
+        remedy:
+            "mount its parent directory instead, or move its content by hand while etcd is stopped"
+                .to_owned(),
+    }
+}
+
+fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
+    let why = std::io::Error::from_raw_os_error(errno);
+    let (refusal, sentence) = if command == "probe" {
+        (
+            RefusalId::DataNotWritable,
+            format!(
+                "{place}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
+            ),
+        )
+    } else {
+        (
+            RefusalId::HelperFailed,
+            format!("{place}: {command} of \"{path}\" fails: {why}"),
+        )
+    };
+    Obstacle {
+        refusal,
+        sentence,
+        remedy: if errno == 28 {
+            "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
+        } else {
+            "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
+        }
+        .to_owned(),
+    }
+}
+
+fn stat_obstacle(
+    stat: &Stat,
+    places: &Places,
+    device_above: Option<u64>,
+    place: &str,
+) -> Option<Obstacle> {
+    let is_data_dir = stat.path == places.data_dir;
+    // Before Linux 5.8 only another device tells a mount.
+    let is_mount = stat
+        .mount_point
+        .unwrap_or_else(|| !is_data_dir && device_above.is_some_and(|above| above != stat.device));
+    match stat.kind {
+        Kind::Symlink => Some(Obstacle {
+            refusal: RefusalId::DataSymlink,
+            sentence: format!("{place}: \"{}\" is a symbolic link", stat.path),
+            remedy: "name the directory that it points to instead, in `--data-dir` or in the mount"
+                .to_owned(),
+        }),
+        Kind::File | Kind::Other => Some(Obstacle {
+            refusal: RefusalId::HelperFailed,
+            sentence: format!("{place}: \"{}\" is not a directory", stat.path),
+            remedy: "inspect that path on the node".to_owned(),
+        }),
+        // The data folder itself usually is one: what gets renamed lies inside it.
+        Kind::Folder if !is_data_dir && is_mount => Some(mount_point(place, &stat.path)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn obstacles_are_read_from_the_helpers_lines() {
+        let places = Places {
+            is_nested: false,
+            data_dir: "/d".to_owned(),
+            wal_dir: None,
+            certificates: Vec::new(),
+            tls_files: Vec::new(),
+            aside: None,
+        };
+        let lines = node_helper::parse(concat!(
+            "{\"did\":\"stat\",\"path\":\"/d\",\"kind\":\"folder\",\"mount_point\":true,\"ok\":true}\n",
+            "{\"did\":\"stat\",\"path\":\"/d/member\",\"kind\":\"symlink\",\"ok\":true}\n",
+            "{\"did\":\"space\",\"path\":\"/d\",\"ok\":true,\"free_bytes\":5,\"total_bytes\":9,\"free_inodes\":1,\"read_only\":false}\n",
+            "{\"did\":\"entry\",\"path\":\"/d/member.before-20261122T101530Z\",\"kind\":\"folder\"}\n",
+            "{\"did\":\"probe\",\"path\":\"/d\",\"ok\":false,\"tried\":\"create\",\"errno\":30}\n",
+        ))
+        .unwrap();
+        let seen = interpret(&lines, &places, "here");
+        let ids: Vec<_> = seen.obstacles.iter().map(|o| o.refusal).collect();
+        assert_eq!(ids, [RefusalId::DataSymlink, RefusalId::DataNotWritable]);
+        assert_eq!(seen.view.set_aside, ["/d/member.before-20261122T101530Z"]);
+        assert_eq!(seen.view.free_bytes, 5);
+    }
+}

@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A member's container as `docker-inspect-run` would make it again, with etcd's words changed.
+
+use containers::inspect::{Request, Source, StartWords, set_start_words, start_words};
+use serde_json::Value;
+
+use crate::NewStart;
+use crate::words::{ShellCommand, Words};
+
+/// Why a definition cannot be changed safely.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotEditable {
+    /// etcd is started through a shell's command line.
+    #[error(transparent)]
+    ShellCommand(#[from] ShellCommand),
+    /// Inspect data without what a create request needs.
+    #[error("the container's inspect has no \"{key}\"")]
+    Incomplete {
+        /// The missing key.
+        key: &'static str,
+    },
+}
+
+/// What makes the container again, with the change applied.
+///
+/// # Errors
+/// The definition is not one that can be changed.
+pub fn request(source: &Source, new: &NewStart) -> Result<Request, NotEditable> {
+    let mut source = source.clone();
+    edit(&mut source, new)?;
+    request_unchanged(&source)
+}
+
+/// What makes the container again as it is; its anonymous volumes come along by name.
+///
+/// # Errors
+/// The inspect is not whole.
+pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
+    whole(&source.container)?;
+    let mut request = Request::from_source(source);
+    request.keep_volumes();
+    Ok(request)
+}
+
+/// Whether a container, by its inspect alone, can be made again with other words.
+///
+/// # Errors
+/// The definition is not one that can be changed.
+pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
+    whole(inspect)?;
+    let mut source = Source {
+        container: inspect.clone(),
+        ..Source::default()
+    };
+    edit(&mut source, &NewStart::default())
+}
+
+fn whole(inspect: &Value) -> Result<(), NotEditable> {
+    for key in ["Config", "HostConfig"] {
+        if !inspect[key].is_object() {
+            return Err(NotEditable::Incomplete { key });
+        }
+    }
+    Ok(())
+}
+
+fn edit(source: &mut Source, new: &NewStart) -> Result<(), NotEditable> {
+    let StartWords {
+        entrypoint,
+        command,
+        environment,
+    } = start_words(source);
+    let mut words = Words {
+        entrypoint,
+        command,
+        environment,
+    };
+    words.change(new)?;
+    let words = StartWords {
+        entrypoint: words.entrypoint,
+        command: words.command,
+        environment: words.environment,
+    };
+    set_start_words(source, &words);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use containers::inspect::EngineFacts;
+
+    fn new() -> NewStart {
+        NewStart {
+            initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
+            removed: vec!["force-new-cluster".to_owned(), "discovery".to_owned()],
+        }
+    }
+
+    /// A container on the host's network whose image is gone, as in a journal.
+    fn source(config: Value) -> Source {
+        Source {
+            container: json!({
+                "Id": "0123456789abcdef", "Config": config,
+                "HostConfig": { "NetworkMode": "host", "Binds": ["/var/lib/etcd:/d:z"] },
+                "NetworkSettings": { "Networks": { "host": { "Aliases": null } } }
+            }),
+            ..Source::default()
+        }
+    }
+
+    fn body(source: &Source) -> Value {
+        request(source, &new()).unwrap().body(true)
+    }
+
+    #[test]
+    fn all_three_spellings_are_changed_and_nothing_else() {
+        let mut data = source(json!({
+            "Hostname": "node", "Image": "i", "Entrypoint": null,
+            "Cmd": ["/usr/local/bin/etcd", "--name=a", "--initial-cluster", "x=y",
+                    "--initial-cluster-token=t", "--initial-cluster-state=new",
+                    "--force-new-cluster", "--discovery", "http://d", "--debug"],
+            "Env": ["ETCD_INITIAL_CLUSTER_STATE=new", "ETCD_FORCE_NEW_CLUSTER=true", "A=b"]
+        }));
+        data.engine.host_name = Some("node".to_owned());
+        let made = body(&data);
+        assert_eq!(
+            made["Cmd"],
+            json!([
+                "/usr/local/bin/etcd",
+                "--name=a",
+                "--initial-cluster",
+                "a=https://1:2380,b=https://2:2380",
+                "--initial-cluster-token=t",
+                "--initial-cluster-state=existing",
+                "--debug"
+            ])
+        );
+        assert_eq!(
+            made["Env"],
+            json!(["ETCD_INITIAL_CLUSTER_STATE=existing", "A=b"])
+        );
+        assert_eq!(made["Image"], "i");
+        assert_eq!(made["HostConfig"]["Binds"], json!(["/var/lib/etcd:/d:z"]));
+        assert_eq!(
+            made.get("Hostname"),
+            None,
+            "the host's own name with its network"
+        );
+    }
+
+    #[test]
+    fn a_state_that_was_never_given_is_added_where_the_settings_stand() {
+        let env = json!(["ETCD_NAME=a", "ETCD_INITIAL_CLUSTER=x=y"]);
+        let by_env = body(&source(json!({ "Cmd": ["etcd"], "Env": env })));
+        assert_eq!(by_env["Cmd"], json!(["etcd"]));
+        assert_eq!(
+            by_env["Env"],
+            json!([
+                "ETCD_NAME=a",
+                "ETCD_INITIAL_CLUSTER=a=https://1:2380,b=https://2:2380",
+                "ETCD_INITIAL_CLUSTER_STATE=existing"
+            ])
+        );
+        let by_flags = body(&source(
+            json!({ "Cmd": ["etcd", "--name", "a"], "Env": [] }),
+        ));
+        assert_eq!(
+            by_flags["Cmd"],
+            json!([
+                "etcd",
+                "--name",
+                "a",
+                "--initial-cluster=a=https://1:2380,b=https://2:2380",
+                "--initial-cluster-state=existing"
+            ])
+        );
+    }
+
+    #[test]
+    fn a_shell_command_is_not_touched() {
+        let data = source(json!({ "Cmd": ["sh", "-c", "exec etcd --name a"], "Env": [] }));
+        let error = request(&data, &new()).unwrap_err();
+        assert!(matches!(error, NotEditable::ShellCommand(_)));
+        assert_eq!(editable(&data.container), Err(error));
+        let error = editable(&json!({ "Config": {} })).unwrap_err();
+        assert!(matches!(
+            error,
+            NotEditable::Incomplete { key: "HostConfig" }
+        ));
+    }
+
+    #[test]
+    fn an_anonymous_volume_comes_along_by_its_name() {
+        let mut data = source(json!({ "Cmd": ["etcd"], "Env": [], "Volumes": { "/d": {} } }));
+        data.container["HostConfig"]["Binds"] = Value::Null;
+        data.container["Mounts"] = json!([{ "Type": "volume", "Name": "abc", "Source": "/x", "Destination": "/d", "RW": true }]);
+        assert_eq!(body(&data)["HostConfig"]["Binds"], json!(["abc:/d"]));
+
+        // A path is kept as it was typed, and the engine mounts at the cleaned one.
+        let config = json!({ "Cmd": ["etcd"], "Env": [], "Volumes": { "/d/": {}, "/e": {} } });
+        let mut data = source(config);
+        data.container["HostConfig"] = json!({
+            "NetworkMode": "host", "Binds": ["named:/e/"],
+            "Mounts": [{ "Type": "volume", "Target": "/f/" }],
+        });
+        let mount = |name: &str, at: &str| json!({ "Type": "volume", "Name": name, "Source": "/x", "Destination": at, "RW": true });
+        data.container["Mounts"] =
+            json!([mount("abc", "/d"), mount("named", "/e"), mount("def", "/f")]);
+        let made = body(&data);
+        let binds = json!(["named:/e/", "abc:/d"]);
+        assert_eq!(made["HostConfig"]["Binds"], binds);
+        assert_eq!(
+            made["HostConfig"]["Mounts"],
+            json!([{ "Type": "volume", "Target": "/f/", "Source": "def" }])
+        );
+    }
+
+    #[test]
+    fn what_was_asked_for_in_networks_is_kept_and_what_the_engine_made_up_is_not() {
+        let mut data = source(json!({
+            "Hostname": "0123456789ab", "Cmd": ["etcd"], "Env": [],
+            "MacAddress": "02:42:ac:11:00:99"
+        }));
+        data.container["State"] = json!({ "Status": "running" });
+        data.container["HostConfig"] = json!({ "NetworkMode": "inner" });
+        data.container["NetworkSettings"]["Networks"] = json!({
+            "outer": {
+                "NetworkID": "n2", "EndpointID": "e2", "IPAddress": "10.2.0.9",
+                "MacAddress": "02:42:0a:02:00:09", "Aliases": ["0123456789ab"], "GwPriority": 7
+            },
+            "inner": {
+                "NetworkID": "n1", "EndpointID": "e1", "IPAddress": "10.1.0.9",
+                "MacAddress": "02:42:ac:11:00:99", "Aliases": ["etcd-a", "0123456789ab"],
+                "IPAMConfig": { "IPv4Address": "10.1.0.9" }, "DriverOpts": { "a": "b" },
+            },
+        });
+        let made = request(&data, &new()).unwrap();
+        assert_eq!(
+            made.body(true)["NetworkingConfig"]["EndpointsConfig"],
+            json!({
+                "inner": {
+                    "Aliases": ["etcd-a"], "IPAMConfig": { "IPv4Address": "10.1.0.9" },
+                    "DriverOpts": { "a": "b" }, "MacAddress": "02:42:ac:11:00:99"
+                },
+                "outer": { "GwPriority": 7 }
+            })
+        );
+        assert_eq!(made.body(true).get("Hostname"), None, "made up from the id");
+        // Engines before API 1.44 take one network: that of the network mode.
+        let first = made.body(false)["NetworkingConfig"]["EndpointsConfig"].clone();
+        assert_eq!(first.as_object().map(serde_json::Map::len), Some(1));
+        assert!(first["inner"].is_object());
+    }
+
+    #[test]
+    fn what_the_image_gives_is_left_to_it_and_its_settings_can_be_taken_away() {
+        let mut data = source(json!({
+            "Image": "etcd:3", "Entrypoint": ["/entry"], "Cmd": ["etcd", "--name=a"],
+            "Env": ["ETCD_DISCOVERY=x", "PATH=/bin", "ETCD_FORCE_NEW_CLUSTER=true"]
+        }));
+        data.image = Some(json!({
+            "Id": "sha256:1", "RepoTags": ["etcd:3"], "Config": {
+                "Entrypoint": ["/entry"], "Cmd": ["etcd"],
+                "Env": ["PATH=/bin", "ETCD_FORCE_NEW_CLUSTER=true"]
+            }
+        }));
+        data.engine = EngineFacts {
+            api: Some((1, 45)),
+            ..EngineFacts::default()
+        };
+        let made = body(&data);
+        assert_eq!(made["Entrypoint"], Value::Null);
+        // A name alone takes away what the image sets: left out, the engine would give it again.
+        assert_eq!(made["Env"], json!(["ETCD_FORCE_NEW_CLUSTER"]));
+        let again = request_unchanged(&data).unwrap().body(true);
+        assert_eq!(again["Env"], json!(["ETCD_DISCOVERY=x"]));
+        assert_eq!(again["Image"], "etcd:3");
+
+        // The name leads to another image by now: another etcd must not come by itself.
+        data.image = Some(json!({ "Id": "sha256:1", "RepoTags": [], "Config": {} }));
+        data.container["Image"] = json!("sha256:1");
+        data.image_now = Some("sha256:2".to_owned());
+        assert_eq!(body(&data)["Image"], "sha256:1");
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use cluster::access::{self, Settings};
+use containers::docker::{Engine, EngineOptions, Environment, resolve};
+use diagnosis::model::{ProcessKind, ProcessObservation, Refusal, RefusalId};
+
+use super::names;
+use super::node::DockerNode;
+use crate::{MemberManager, NodeKind, NodeRequest};
+
+/// A call of an engine that takes longer is stuck.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Members in containers of Docker engines.
+pub struct Docker;
+
+#[async_trait(?Send)]
+impl NodeKind for Docker {
+    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+        request.process.is_some_and(|process| {
+            // A kubelet would make its container again at once, from the pod's manifest.
+            process.kind == ProcessKind::DockerContainer && !process.name.starts_with("k8s_")
+        })
+    }
+
+    async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
+        let process = request
+            .process
+            .ok_or_else(|| ShownError::failed("there is no container to open"))?;
+        let engine = engine_of(request.settings, process).await?;
+        // A container that an earlier run set aside stands for the name that it had.
+        let container = names::base(&process.name);
+        let node = DockerNode::new(engine, container, request);
+        Ok(Box::new(node) as Box<dyn MemberManager>)
+    }
+
+    /// Every engine that was asked answers, and one of them has no etcd container: that is the
+    /// target's, and the container is gone.
+    fn missing(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
+        let (named, engines) = (request.named, &request.observation.access.without_process);
+        let is_empty = |note: &String| note.contains("has no etcd container");
+        let empty = engines.iter().find(|note| is_empty(note))?;
+        if request.process.is_some() || !engines.iter().all(is_empty) {
+            return None;
+        }
+        // A list that no majority stands behind is no ground for removing anything.
+        let is_current = request.observation.has_current_list();
+        let remedy = if !is_current {
+            "do not remove, replace or wipe anything until a majority of the members responds"
+        } else if request.is_healthy() {
+            "the member is healthy and does not run in Docker, so there is nothing to \
+             replace"
+        } else {
+            "if etcd is a systemd service, use `--ssh USER@ADDRESS`. If its container was deleted, its settings are lost: remove the member and let the distribution join it again \
+             (`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray)"
+        };
+        let refusal = Refusal::new(
+            RefusalId::ProcessAbsent,
+            format!("there is no etcd container for \"{named}\": {empty}"),
+            remedy,
+        );
+        Some(refusal.with(request.removal().filter(|_| is_current)))
+    }
+}
+
+/// The engine that a process was seen on.
+async fn engine_of(
+    settings: &Settings,
+    process: &ProcessObservation,
+) -> Result<Engine, ShownError> {
+    if let Some(machine) = settings.nodes.machine(&process.seen_on) {
+        return machine.docker_engine().await.ok_or_else(|| {
+            ShownError::unknown(format!("Docker is not responding on {}", machine.name())).hinted(
+                "start it on the node, then run the command again:\n  sudo systemctl start docker",
+            )
+        });
+    }
+    let by_context = settings.docker_context.as_deref();
+    let targets = access::engine_targets(&[], by_context, &[], DEADLINE, DEADLINE)?;
+    if let Some(target) = targets
+        .into_iter()
+        .find(|target| target.engine.host() == process.seen_on)
+    {
+        return Ok(target.engine);
+    }
+    let options = EngineOptions {
+        host: Some(process.seen_on.clone()),
+        ..EngineOptions::default()
+    };
+    let environment = Environment {
+        docker_host: None,
+        docker_context: None,
+        ..Environment::from_process()
+    };
+    let resolved = resolve(&options, &environment)?;
+    Ok(Engine::new(&resolved.endpoint)?)
+}

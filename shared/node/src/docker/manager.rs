@@ -1,0 +1,468 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::access::process_from_inspect;
+use cluster::machine::Machine;
+use containers::docker::recreate::{
+    connect_missing, create, ensure_restart_policy, restart_policy, restarts,
+};
+use containers::docker::{EngineError, ListFilter};
+use containers::inspect::Source;
+use diagnosis::model::ProcessState;
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::containers::Containers;
+use super::node::{DockerNode, Template};
+use super::{definition, mounts, names, script};
+use crate::data::{self, Seen};
+use crate::transport::docker::live;
+use crate::transport::docker::names as helper_names;
+use crate::view::{LockHolder, NodeView};
+use crate::words;
+use crate::{
+    Leftover, LeftoverKind, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep,
+    RunRecord, Watch,
+};
+
+/// How long a container may take to be gone after its kill.
+const STOP_DEADLINE: Duration = Duration::from_secs(120);
+
+/// A helper container is started within seconds after it was made.
+const FORGOTTEN_SECONDS: i64 = 3600;
+
+#[async_trait(?Send)]
+impl MemberManager for DockerNode {
+    fn place(&self) -> String {
+        self.name()
+    }
+
+    fn work_for(&mut self, run: &str) {
+        run.clone_into(&mut self.run);
+    }
+
+    async fn observe(&self) -> Result<NodeView, NodeError> {
+        self.view().await
+    }
+
+    fn look_afresh(&self) {
+        self.forget();
+        self.cache.borrow_mut().referring = None;
+    }
+
+    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+        let template = self.template().await?;
+        let has_file = template.file.is_some();
+        let template = template.inspect;
+        let process = process_from_inspect(&template, self.engine.host());
+        let host = &template["HostConfig"]["RestartPolicy"];
+        let source = self.source_of(&template).await?;
+        let unchanged = definition::request_unchanged(&source);
+        let before = unchanged.map_err(|error| self.unexpected(error))?;
+        let after = if has_file {
+            // The container stays as it is; its settings stand in the file.
+            before.clone()
+        } else {
+            definition::request(&source, new).map_err(|error| self.unexpected(error))?
+        };
+        let all_networks = source.engine.speaks(1, 44);
+        Ok(MemberDefinition {
+            name: self.container.clone(),
+            id: process.id.clone(),
+            rescue_before: script::create(&self.container, &before, all_networks),
+            rescue_after: script::create(&self.container, &after, all_networks),
+            restart_policy: host["Name"].as_str().unwrap_or("no").to_owned(),
+            restart_maximum: host["MaximumRetryCount"].as_i64().unwrap_or(0),
+            was_running: matches!(
+                process.state,
+                ProcessState::Running | ProcessState::Restarting | ProcessState::Paused
+            ),
+            definition: template,
+        })
+    }
+
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        self.forget();
+        match self.runner(&template).await? {
+            Some(runner) => data::write_lock(&runner, &template.places, holder).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        self.forget();
+        match self.runner(&template).await? {
+            Some(runner) => data::write_record(&runner, &template.places, record).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn release(&self) -> Result<(), NodeError> {
+        let found = self.containers().await?;
+        self.let_go(&found).await?;
+        self.sweep().await?;
+        let Some(inspect) = found.template().cloned() else {
+            return Ok(());
+        };
+        let template = self.template_of(found, inspect).await;
+        self.forget();
+        match self.runner(&template).await? {
+            Some(runner) => data::release(&runner, &template.places).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn stop(&self) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        self.forget();
+        // What was mounted or moved on the node since the first look is seen from here on: the folders
+        // are mounted anew, while the stop takes its time.
+        self.sessions.close().await;
+        let runner = self.runner(&template).await?;
+        let ready = async {
+            if let Some(runner) = &runner {
+                // What fails here fails again, and is told, when the first thing is asked.
+                let _ = runner.get_ready().await;
+            }
+        };
+        let (stopped, ()) = futures_util::join!(self.stop_container(&template), ready);
+        stopped?;
+        match &runner {
+            Some(runner) => data::hold(runner, &template.places).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
+        let template = self.template().await?;
+        self.forget();
+        match self.runner(&template).await? {
+            Some(runner) => data::set_aside(&runner, &template.places, stamp).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn copy_away(
+        &self,
+        stamp: &str,
+        watch: Watch<'_>,
+    ) -> Result<Vec<(String, String)>, NodeError> {
+        let template = self.template().await?;
+        match self.runner(&template).await? {
+            Some(runner) => data::copy_away(&runner, &template.places, stamp, watch).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        self.forget();
+        match self.runner(&template).await? {
+            Some(runner) => data::remove_copied(&runner, &template.places, stamp).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
+        let whole = self.template().await?;
+        let found = &whole.containers;
+        self.let_go(found).await?;
+        if whole.file.is_some() && found.current.is_some() {
+            self.forget();
+            return self.write_settings(&whole, new, stamp).await;
+        }
+        let template = found
+            .template()
+            .ok_or_else(|| self.unexpected("the container is gone"))?;
+        let process = process_from_inspect(template, self.engine.host());
+        // Data in the container's own layer goes with it: one that this run has not made is never the new one,
+        // however right its settings are.
+        let all = mounts::mounts(&whole.inspect);
+        let has_own_data = mounts::of_places(&all, &whole.places).is_empty();
+        let is_made = !has_own_data
+            || found
+                .all_kept
+                .contains(&names::kept(&self.container, stamp));
+        if found.current.is_some() && is_made && words::is_new(&process.config.flags, new) {
+            return Ok(());
+        }
+        if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
+            // Renamed it would run on, beside the new one and on the same ports.
+            return Err(self.unexpected("someone has started the stopped container again"));
+        }
+        // Before anything is touched: what it needs may not be there.
+        let source = self.source_of(template).await?;
+        let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
+        if let Some(current) = &found.current {
+            let id = current["Id"].as_str().unwrap_or_default();
+            let now = containers::docker::recreate::stamp(Timestamp::now());
+            let kept = names::kept_anew(&self.container, stamp, &found.all_kept, &now);
+            self.engine.rename_container(id, &kept).await?;
+        }
+        let created = create(
+            &self.engine,
+            &self.container,
+            &request,
+            source.engine.speaks(1, 44),
+        )
+        .await;
+        self.forget();
+        match created {
+            Ok(_) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        let found = self.containers().await?;
+        self.let_go(&found).await?;
+        let current = found
+            .current
+            .ok_or_else(|| self.unexpected("the container is gone"))?;
+        let id = current["Id"].as_str().unwrap_or_default();
+        // An interrupted run may have created the container without connecting all its networks.
+        let old = Source {
+            container: saved.definition.clone(),
+            ..Source::default()
+        };
+        if saved.id.as_deref() != Some(id)
+            && let Ok(request) = definition::request_unchanged(&old)
+        {
+            connect_missing(&self.engine, id, &request).await?;
+        }
+        let wanted = (&*saved.restart_policy, saved.restart_maximum);
+        ensure_restart_policy(&self.engine, &current, wanted).await?;
+        self.forget();
+        Ok(self.engine.start_container(id).await?)
+    }
+
+    async fn undo_start(&self, saved: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
+        self.undo_definition(saved, stamp).await
+    }
+
+    async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        let found = self.containers().await?;
+        self.let_go(&found).await?;
+        let id = saved.id.as_deref().unwrap_or_default();
+        let has_id = |inspect: &Option<Value>| {
+            inspect
+                .as_ref()
+                .is_some_and(|i| i["Id"].as_str() == Some(id))
+        };
+        if !has_id(&found.current) {
+            if found.current.is_some() || !has_id(&found.kept) {
+                return Err(self.unexpected("another container now has its name"));
+            }
+            self.engine.rename_container(id, &self.container).await?;
+        }
+        self.forget();
+        if saved.was_running {
+            if found
+                .current
+                .is_some_and(|current| may_be_stopping(&current, saved))
+            {
+                self.engine.stop_container(id, None).await?;
+            }
+            self.start(saved).await
+        } else {
+            // As it was found, which is not as it was long before: a rollback may have disarmed it.
+            let current = self.engine.inspect_container(id).await?;
+            Ok(
+                ensure_restart_policy(&self.engine, &current, restart_policy(&saved.definition))
+                    .await?,
+            )
+        }
+    }
+
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        match self.engine.logs_tail(&self.container, lines, None).await {
+            Ok(lines) => Ok(lines.into_iter().map(|line| line.text).collect()),
+            Err(EngineError::NotFound { .. }) => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
+        let template = self.template().await?;
+        let mounted = mounts::mounts(&template.inspect);
+        let has_own_data = mounts::of_places(&mounted, &template.places).is_empty();
+        let what = if has_own_data {
+            "the stopped container, with the old data in it,"
+        } else {
+            "the stopped container"
+        };
+        let mut all: Vec<Leftover> = template
+            .containers
+            .all_kept
+            .iter()
+            .map(|name| Leftover {
+                kind: LeftoverKind::Definition,
+                what: what.to_owned(),
+                name: name.clone(),
+                inner_path: String::new(),
+            })
+            .collect();
+        self.forget();
+        let Seen { view, .. } = self.data(&template).await?;
+        for path in view.set_aside {
+            let on_node = mounts::covering(&mounted, &path).map(|mount| mount.on_node(&path));
+            all.push(Leftover {
+                kind: LeftoverKind::Data,
+                what: "the data in".to_owned(),
+                name: on_node.unwrap_or_else(|| path.clone()),
+                inner_path: path,
+            });
+        }
+        if let Some(runner) = self.runner(&template).await? {
+            all.extend(data::copies(&runner, &template.places).await?);
+        }
+        Ok(all)
+    }
+
+    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
+        match leftover.kind {
+            LeftoverKind::Definition => {
+                // Its anonymous volumes stay: the new container uses them by name.
+                let removed = self
+                    .engine
+                    .remove_container(&leftover.name, false, false)
+                    .await;
+                Ok(removed?)
+            }
+            LeftoverKind::Data => {
+                let template = self.template().await?;
+                self.forget();
+                match self.runner(&template).await? {
+                    Some(runner) => data::remove_aside(&runner, &leftover.inner_path).await,
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+
+    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+        match self.runner(&self.template().await?).await? {
+            Some(runner) => runner.machine().await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+        let cache = self.cache.borrow();
+        let typed = script::Typed {
+            container: &self.container,
+            host: self.engine.host(),
+            settings_file: cache.settings_file.as_deref(),
+            restart: cache.restart.as_deref(),
+            lacking: &cache.lacking,
+        };
+        typed.commands(step)
+    }
+}
+
+impl DockerNode {
+    /// A container with its image's data and the engine's facts, as far as they are there.
+    async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
+        let id = inspect["Id"].as_str().unwrap_or_default();
+        Ok(self.engine.source(id).await?)
+    }
+
+    /// Keeps the container from starting by itself, stops it and sees it gone.
+    async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
+        if let Some(current) = &template.containers.current {
+            let id = template.current_id().unwrap_or_default();
+            let comes_back = restarts(restart_policy(current).0);
+            if comes_back {
+                // An engine declines this for a container between two lives (moby: "cannot update a
+                // stopped container"); after the stop it must work.
+                let asked = self.engine.set_restart_policy(id, "no", 0).await;
+                // podman 4 answers so to a path that it does not know.
+                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = asked {
+                    return Err(self.unexpected(
+                        "this engine cannot change a restart policy, so a stopped container could come back (podman 5 can)",
+                    ));
+                }
+            }
+            if current["State"]["Paused"].as_bool() == Some(true) {
+                let path = format!("/containers/{}/unpause", containers::docker::segment(id));
+                self.engine.post(&path).await?;
+            }
+            self.engine.stop_container(id, None).await?;
+            self.engine.wait_container(id, false, STOP_DEADLINE).await?;
+            if comes_back {
+                self.engine.set_restart_policy(id, "no", 0).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn let_go(&self, found: &Containers) -> Result<(), NodeError> {
+        for id in [&found.holder, &found.holder_ended].into_iter().flatten() {
+            live::gone(&self.engine, id).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes helper containers that a kill left behind; they hold nothing. Another run's may be at
+    /// work, unless it was made long ago and still has not begun.
+    async fn sweep(&self) -> Result<(), NodeError> {
+        let filter = ListFilter {
+            all: true,
+            filters: vec![("label".to_owned(), helper_names::LABEL.to_owned())],
+        };
+        let now = Timestamp::now().as_second();
+        for left in self.engine.list_containers(&filter).await? {
+            let is_of_this_run = left["Labels"][helper_names::LABEL].as_str() == Some(&self.run);
+            let is_forgotten = left["State"].as_str() == Some("created")
+                && left["Created"]
+                    .as_i64()
+                    .is_some_and(|at| now - at > FORGOTTEN_SECONDS);
+            if !is_of_this_run && !is_forgotten {
+                continue;
+            }
+            let names = left["Names"].as_array().into_iter().flatten();
+            let is_at_work = names
+                .filter_map(Value::as_str)
+                .any(|name| live::knows(name.trim_start_matches('/')));
+            if let Some(id) = left["Id"].as_str().filter(|_| !is_at_work) {
+                live::gone(&self.engine, id).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a stop that an earlier life asked for may be under way: it is up, and kept from starting by
+/// itself already. A start would change nothing, and the stop would end it a moment later.
+fn may_be_stopping(current: &Value, saved: &MemberDefinition) -> bool {
+    // A paused one goes on before it is stopped.
+    current["State"]["Running"].as_bool() == Some(true)
+        && current["State"]["Paused"].as_bool() != Some(true)
+        && !restarts(restart_policy(current).0)
+        && restarts(&saved.restart_policy)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_stop_that_was_begun_is_waited_for() {
+        let saved = |policy: &str| MemberDefinition {
+            restart_policy: policy.to_owned(),
+            ..MemberDefinition::default()
+        };
+        let current = |running: bool, policy: &str| json!({ "State": { "Running": running }, "HostConfig": { "RestartPolicy": { "Name": policy } } });
+        assert!(may_be_stopping(&current(true, "no"), &saved("always")));
+        assert!(!may_be_stopping(&current(false, "no"), &saved("always")));
+        assert!(!may_be_stopping(&current(true, "always"), &saved("always")));
+        assert!(!may_be_stopping(&current(true, "no"), &saved("no")));
+    }
+}

@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde_json::{Value, json};
+
+use crate::data::Places;
+
+/// A mount of a container, as its inspect lists it under `Mounts`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mount {
+    /// `bind`, `volume`, `tmpfs`.
+    pub kind: String,
+    /// Volume name, empty for others.
+    pub name: String,
+    /// Path on the node.
+    pub source: String,
+    /// Path in the container.
+    pub destination: String,
+    /// Whether it can be written.
+    pub writable: bool,
+    /// The folder of a volume that is mounted instead of the whole (Docker 26 and later), else empty.
+    pub subpath: String,
+}
+
+/// All mounts of a container.
+pub fn mounts(inspect: &Value) -> Vec<Mount> {
+    let list = inspect["Mounts"].as_array().into_iter().flatten();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let listed = list.map(|mount| Mount {
+        kind: text(&mount["Type"]),
+        name: text(&mount["Name"]),
+        source: text(&mount["Source"]),
+        destination: text(&mount["Destination"]),
+        writable: mount["RW"].as_bool().unwrap_or(false),
+        subpath: subpath(inspect, &mount["Destination"]),
+    });
+    // `--tmpfs` is in the wish alone (moby, daemon/inspect.go lists mount points only).
+    let in_memory = inspect["HostConfig"]["Tmpfs"].as_object();
+    let in_memory = in_memory.into_iter().flatten().map(|(folder, _)| Mount {
+        kind: "tmpfs".to_owned(),
+        name: String::new(),
+        source: String::new(),
+        destination: folder.clone(),
+        writable: true,
+        subpath: String::new(),
+    });
+    listed.chain(in_memory).collect()
+}
+
+/// Of the volume at `target`; the list of mounts does not have it.
+fn subpath(inspect: &Value, target: &Value) -> String {
+    let mut wished = inspect["HostConfig"]["Mounts"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let wish = wished.find(|mount| mount["Target"] == *target);
+    let subpath = wish.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
+    subpath.unwrap_or_default().trim_matches('/').to_owned()
+}
+
+/// The mount that `path` lies on: the one with the longest destination above it.
+pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
+    mounts
+        .iter()
+        .filter(|mount| is_below(path, &mount.destination))
+        .max_by_key(|mount| mount.destination.len())
+}
+
+/// The mounts that a member's files lie on, each once; none where they are in the container's own
+/// layer.
+pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
+    let mut found: Vec<&Mount> = Vec::new();
+    for path in places.to_set_aside() {
+        // A mount at the path itself must be seen as a mount point: its parent's is needed.
+        for candidate in [places.data_dir.clone(), path] {
+            if let Some(mount) = covering(mounts, &candidate)
+                && !found.contains(&mount)
+            {
+                found.push(mount);
+            }
+        }
+    }
+    found
+}
+
+/// Where the folder of `--aside-dir` is mounted in the helper's container.
+pub(crate) const ASIDE: &str = "/.kubectl-etcd-aside";
+
+/// The mount through which the helper sees a file of the container, if there is one.
+pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) -> Option<&'a Mount> {
+    covering(mounts, path)
+        .filter(|mount| matches!(mount.kind.as_str(), "bind" | "volume"))
+        // Seen there it would look like a part of the data on another file system.
+        .filter(|mount| !mount.is_inside(data_dir))
+}
+
+/// What the helper sees: the data's mounts, those that etcd's TLS files lie on, to be read only, and
+/// the folder of `--aside-dir`.
+/// Always the same, so that one helper container serves every look and every effect.
+pub fn requests(mounts: &[Mount], needed: &[&Mount], places: &Places) -> Vec<Value> {
+    let mut seen = needed.to_vec();
+    let mut requests: Vec<Value> = needed.iter().map(|mount| mount.request()).collect();
+    let certificates = places.certificates.iter().map(|(_, path)| path);
+    for path in certificates.chain(&places.tls_files) {
+        if let Some(mount) = for_helper(mounts, path, &places.data_dir)
+            && !seen.contains(&mount)
+        {
+            seen.push(mount);
+            let mut request = mount.request();
+            request["ReadOnly"] = json!(true);
+            requests.push(request);
+        }
+    }
+    if let Some(aside) = &places.aside {
+        // As an entry of `Mounts`: one that is missing is an error and is never made.
+        let (from, to) = (&aside.on_node, &aside.path);
+        requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
+    }
+    requests
+}
+
+/// Whether `path` is `folder` or below it.
+pub fn is_below(path: &str, folder: &str) -> bool {
+    let folder = folder.trim_end_matches('/');
+    path.trim_end_matches('/')
+        .strip_prefix(folder)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+impl Mount {
+    /// As an entry of `HostConfig.Mounts`: unlike with `Binds`, a missing folder is an error and
+    /// is never created.
+    pub fn request(&self) -> Value {
+        let source = if self.kind == "volume" {
+            &self.name
+        } else {
+            &self.source
+        };
+        let mut request = json!({
+            "Type": self.kind, "Source": source, "Target": self.destination
+        });
+        if self.kind == "volume" {
+            // An empty one must not be filled from the image.
+            request["VolumeOptions"] = json!({ "NoCopy": true });
+            if !self.subpath.is_empty() {
+                request["VolumeOptions"]["Subpath"] = json!(self.subpath);
+            }
+        }
+        request
+    }
+
+    /// Whether it is mounted somewhere below `folder`.
+    pub(crate) fn is_inside(&self, folder: &str) -> bool {
+        is_below(&self.destination, folder)
+            && self.destination.trim_end_matches('/') != folder.trim_end_matches('/')
+    }
+
+    /// Whether it is mounted at this very path.
+    pub fn is_at(&self, path: &str) -> bool {
+        self.destination.trim_end_matches('/') == path.trim_end_matches('/')
+    }
+
+    /// `path` (in the container) as the node itself sees it.
+    pub fn on_node(&self, path: &str) -> String {
+        let rest = path
+            .strip_prefix(self.destination.trim_end_matches('/'))
+            .unwrap_or_default();
+        let source = self.source.trim_end_matches('/');
+        if self.subpath.is_empty() {
+            format!("{source}{rest}")
+        } else {
+            format!("{source}/{}{rest}", self.subpath)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_mount_above_a_path_is_found() {
+        let inspect = json!({ "Mounts": [
+            { "Type": "bind", "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd", "RW": true },
+            { "Type": "bind", "Source": "/wal", "Destination": "/var/lib/rancher/etcd/member/wal", "RW": true },
+            { "Type": "volume", "Name": "v", "Source": "/x/_data", "Destination": "/var/lib/rancher2", "RW": true },
+        ]});
+        let all = mounts(&inspect);
+        let of = |path: &str| covering(&all, path).map(|m| m.source.as_str());
+        assert_eq!(of("/var/lib/rancher/etcd/"), Some("/var/lib/etcd"));
+        assert_eq!(of("/var/lib/rancher/etcd/member"), Some("/var/lib/etcd"));
+        assert_eq!(of("/var/lib/rancher/etcd/member/wal/0.wal"), Some("/wal"));
+        assert_eq!(of("/var/lib/rancher/etcd-other"), None);
+        assert_eq!(
+            all[0].on_node("/var/lib/rancher/etcd/member"),
+            "/var/lib/etcd/member"
+        );
+        assert_eq!(all[2].request()["Source"], "v");
+    }
+
+    #[test]
+    fn a_folder_in_memory_and_a_part_of_a_volume_are_told_from_the_containers_own_layer() {
+        let inspect = json!({
+            "Mounts": [{ "Type": "volume", "Name": "v", "Source": "/x/_data", "Destination": "/a", "RW": true }],
+            "HostConfig": {
+                "Tmpfs": { "/b": "size=64m" },
+                "Mounts": [{
+                    "Type": "volume", "Source": "v", "Target": "/a",
+                    "VolumeOptions": { "Subpath": "n1/etcd" }
+                }],
+            },
+        });
+        let all = mounts(&inspect);
+        let of = |path: &str| covering(&all, path).unwrap();
+        assert_eq!(of("/b/member").kind, "tmpfs");
+        assert_eq!(
+            of("/a/member").on_node("/a/member"),
+            "/x/_data/n1/etcd/member"
+        );
+        assert_eq!(of("/a").request()["VolumeOptions"]["Subpath"], "n1/etcd");
+    }
+
+    #[test]
+    fn certificates_on_a_mount_inside_the_data_are_not_looked_at() {
+        let mount = |source: &str, destination: &str| Mount {
+            kind: "bind".to_owned(),
+            name: String::new(),
+            source: source.to_owned(),
+            destination: destination.to_owned(),
+            writable: true,
+            subpath: String::new(),
+        };
+        let places = |certificate: &str| Places {
+            is_nested: false,
+            data_dir: "/etcd".to_owned(),
+            wal_dir: None,
+            certificates: vec![("cert-file".to_owned(), certificate.to_owned())],
+            tls_files: Vec::new(),
+            aside: None,
+        };
+        let all = [
+            mount("/data", "/etcd"),
+            mount("/pki", "/etcd/pki"),
+            mount("/ssl", "/ssl"),
+        ];
+        let seen = |certificate: &str| {
+            let places = places(certificate);
+            let made = requests(&all, &of_places(&all, &places), &places);
+            let sources = made
+                .iter()
+                .map(|request| request["Source"].as_str().unwrap().to_owned());
+            sources.collect::<Vec<_>>()
+        };
+        assert_eq!(seen("/ssl/a.crt"), ["/data", "/ssl"]);
+        assert_eq!(seen("/etcd/pki/a.crt"), ["/data"]);
+    }
+}

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::RefCell;
+
+use ::containers::docker::Engine;
+use cluster::access::process_from_inspect;
+use diagnosis::model::{EtcdConfig, Version};
+use node_helper::HelperSource;
+use serde_json::Value;
+
+use super::containers::{self, Containers};
+use super::mounts;
+use super::settings_file::{self, SettingsFile};
+use crate::data::{self, AsideDir, Places, Seen};
+use crate::transport::docker::{DockerRunner, Sessions};
+use crate::{NewStart, NodeError, NodeRequest, settings_text};
+
+/// One member in a container of one engine.
+pub struct DockerNode {
+    pub(super) engine: Engine,
+    /// The container's name; it stays with the member through all re-creations.
+    pub(super) container: String,
+    pub(super) run: String,
+    helper: HelperSource,
+    /// The folder of `--aside-dir`.
+    aside_dir: Option<String>,
+    /// The helper containers that are at hand.
+    pub(super) sessions: Sessions,
+    pub(super) cache: RefCell<Cache>,
+}
+
+/// What needs a helper container to be known, and changes only by our own effects.
+#[derive(Default)]
+pub(super) struct Cache {
+    pub(super) data: Option<Seen>,
+    pub(super) referring: Option<Vec<String>>,
+    pub(super) version: Option<Option<Version>>,
+    /// Where on the node etcd's config file lies, for commands to show.
+    pub(super) settings_file: Option<String>,
+    /// How the container is restarted, as `docker update` takes it, for commands to show.
+    pub(super) restart: Option<String>,
+    /// Settings of a new start that the container does not have yet, for commands to show.
+    pub(super) lacking: Vec<&'static str>,
+    program: Option<Result<Vec<u8>, String>>,
+}
+
+impl DockerNode {
+    /// The container `container` (its name) of `engine`, as it is opened.
+    pub fn new(engine: Engine, container: &str, request: &NodeRequest<'_>) -> Self {
+        Self {
+            engine,
+            container: container.trim_start_matches('/').to_owned(),
+            run: request.run.to_owned(),
+            helper: request.settings.helper.clone(),
+            aside_dir: request.aside_dir.map(str::to_owned),
+            sessions: Sessions::default(),
+            cache: RefCell::default(),
+        }
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("container \"{}\" on {}", self.container, self.engine.host())
+    }
+
+    pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
+        NodeError::Unexpected {
+            place: self.name(),
+            why: why.to_string(),
+        }
+    }
+
+    /// Forgets what was seen of the data: something was done to it.
+    pub(super) fn forget(&self) {
+        self.cache.borrow_mut().data = None;
+    }
+
+    pub(super) async fn containers(&self) -> Result<Containers, NodeError> {
+        let known = self.cache.borrow().referring.clone();
+        let mut found = containers::look(&self.engine, &self.container, known.is_none()).await?;
+        match known {
+            Some(known) => found.referring = known,
+            None => self.cache.borrow_mut().referring = Some(found.referring.clone()),
+        }
+        Ok(found)
+    }
+
+    /// The containers, the definition to work from, and where its etcd's files are.
+    pub(super) async fn template(&self) -> Result<Template, NodeError> {
+        let containers = self.containers().await?;
+        let inspect = containers
+            .template()
+            .cloned()
+            .ok_or_else(|| self.unexpected("the container is gone"))?;
+        Ok(self.template_of(containers, inspect).await)
+    }
+
+    pub(super) async fn template_of(&self, containers: Containers, inspect: Value) -> Template {
+        let config = process_from_inspect(&inspect, self.engine.host()).config;
+        let file = SettingsFile::read(&self.engine, &inspect, &config).await;
+        let config = settings_file::settings(config, file.as_ref());
+        let on_node = file.as_ref().and_then(|file| file.as_ref().ok());
+        self.cache.borrow_mut().settings_file = on_node.and_then(|file| file.on_node.clone());
+        let mut lacking = vec!["initial-cluster-state", "initial-cluster"];
+        lacking.retain(|flag| config.get(flag).is_none());
+        self.cache.borrow_mut().lacking = lacking;
+        let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
+        let mut places = Places::of(&config, if folder.is_empty() { "/" } else { folder });
+        let all = mounts::mounts(&inspect);
+        places
+            .tls_files
+            .retain(|path| mounts::for_helper(&all, path, &places.data_dir).is_some());
+        places.aside = self.aside_dir.as_ref().map(|folder| {
+            let mount = mounts::covering(&all, &places.data_dir);
+            AsideDir {
+                path: mounts::ASIDE.to_owned(),
+                on_node: folder.clone(),
+                origin: mount.map_or_else(String::new, |mount| mount.on_node(&places.data_dir)),
+            }
+        });
+        Template {
+            containers,
+            places,
+            config,
+            file,
+            inspect,
+        }
+    }
+
+    /// The helper program for this node's architecture.
+    pub(super) async fn program(&self) -> Result<Vec<u8>, String> {
+        if let Some(known) = &self.cache.borrow().program {
+            return known.clone();
+        }
+        let architecture = match self.engine.info().await {
+            Ok(info) => info["Architecture"].as_str().unwrap_or_default().to_owned(),
+            Err(error) => return Err(error.to_string()),
+        };
+        let program = self.helper.program(&architecture);
+        self.cache.borrow_mut().program = Some(program.clone());
+        program
+    }
+
+    /// A runner that reaches the data of `template`; `None` where it lies in the container's own layer.
+    pub(super) async fn runner(
+        &self,
+        template: &Template,
+    ) -> Result<Option<DockerRunner<'_>>, NodeError> {
+        let all = mounts::mounts(&template.inspect);
+        let needed = mounts::of_places(&all, &template.places);
+        if needed.is_empty() {
+            return Ok(None);
+        }
+        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let mounts = mounts::requests(&all, &needed, &template.places);
+        Ok(Some(self.runner_with(&template.inspect, program, mounts)))
+    }
+
+    pub(super) fn runner_with(
+        &self,
+        inspect: &Value,
+        program: Vec<u8>,
+        mounts: Vec<Value>,
+    ) -> DockerRunner<'_> {
+        let environment = inspect["Config"]["Env"].as_array().into_iter().flatten();
+        let path = environment
+            .filter_map(Value::as_str)
+            .find_map(|pair| pair.strip_prefix("PATH="));
+        DockerRunner {
+            engine: &self.engine,
+            sessions: &self.sessions,
+            place: self.name(),
+            container: &self.container,
+            image: inspect["Image"].as_str().unwrap_or_default().to_owned(),
+            path: path.unwrap_or_default().to_owned(),
+            run: &self.run,
+            program,
+            mounts,
+        }
+    }
+
+    /// Writes the new start's settings into the file; the old one is kept beside it.
+    pub(super) async fn write_settings(
+        &self,
+        template: &Template,
+        new: &NewStart,
+        stamp: &str,
+    ) -> Result<(), NodeError> {
+        let Some(Ok(file)) = &template.file else {
+            return Err(self.unexpected("etcd's config file cannot be read"));
+        };
+        let text = settings_text::edit(&file.text, new).map_err(|error| self.unexpected(error))?;
+        let Some((mount, path)) = &file.mount else {
+            return Err(self.unexpected("etcd's config file is in the container's own layer"));
+        };
+        if text == file.text {
+            return Ok(());
+        }
+        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        data::replace_settings_file(&runner, path, &text, stamp).await?;
+        Ok(())
+    }
+}
+
+/// What a member's container is made again from.
+pub(super) struct Template {
+    /// All containers that matter.
+    pub(super) containers: Containers,
+    /// The inspect of the present container, else of the one that was set aside.
+    pub(super) inspect: Value,
+    /// etcd's settings in it.
+    pub(super) config: EtcdConfig,
+    /// The config file that they stand in, where there is one; or why it cannot be read.
+    pub(super) file: Option<Result<SettingsFile, String>>,
+    /// Where etcd's files are.
+    pub(super) places: Places,
+}
+
+impl Template {
+    /// The present container's id.
+    pub(super) fn current_id(&self) -> Option<&str> {
+        self.containers.current.as_ref()?["Id"].as_str()
+    }
+}

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::shell::quote;
+use containers::inspect::Request;
+use serde_json::{Value, json};
+
+use super::names;
+use crate::data::names::aside;
+use crate::data::set_aside_by_hand;
+use crate::{NewStart, NodeStep};
+
+/// A script that makes a container by hand exactly as the create request says; it needs `curl`.
+pub fn create(container: &str, request: &Request, all_networks: bool) -> String {
+    let create = post(
+        &format!("containers/create?name={container}"),
+        &request.body(all_networks),
+    );
+    let further = request.endpoints.iter().skip(1);
+    let connect: String = further
+        .filter(|_| !all_networks)
+        .map(|endpoint| {
+            let body = json!({ "Container": container, "EndpointConfig": endpoint.settings });
+            let network = containers::docker::segment(&endpoint.network);
+            post(&format!("networks/{network}/connect"), &body)
+        })
+        .collect();
+    format!(
+        "#!/bin/sh\n\
+         # Re-creates the container {container} through the engine's socket, and starts it.\n\
+         # This file contains the container's environment, so keep it private.\n\
+         set -eu\n\
+         {create}{connect}\
+         docker start {}\n",
+        quote(container)
+    )
+}
+
+/// A call of the engine. JSON in one line can hold no line that equals the end mark.
+fn post(path: &str, body: &Value) -> String {
+    format!(
+        "curl --fail --silent --show-error \\\n\
+         \x20 --unix-socket \"${{DOCKER_SOCKET:-/var/run/docker.sock}}\" \\\n\
+         \x20 --header 'Content-Type: application/json' --data-binary @- \\\n\
+         \x20 'http://docker/{path}' <<'END_OF_REQUEST'\n\
+         {body}\n\
+         END_OF_REQUEST\n"
+    )
+}
+
+/// What an operator would type, all of it at one machine.
+pub struct Typed<'a> {
+    /// The container's name.
+    pub container: &'a str,
+    /// The engine's address.
+    pub host: &'a str,
+    /// Where on the node etcd's config file lies, where it has one.
+    pub settings_file: Option<&'a str>,
+    /// How the container is restarted, as `docker update` takes it; none where it is not.
+    pub restart: Option<&'a str>,
+    /// Settings of a new start that it does not have yet.
+    pub lacking: &'a [&'static str],
+}
+
+impl Typed<'_> {
+    /// The commands of one step.
+    pub fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+        let container = self.container;
+        let docker = format!("docker -H {}", quote(self.host));
+        let name = quote(container);
+        match step {
+            NodeStep::Save => vec![format!("{docker} inspect {name} > {container}.json")],
+            NodeStep::Stop => vec![
+                format!("{docker} update --restart=no {name}"),
+                format!("{docker} stop {name}"),
+            ],
+            NodeStep::SetAside { view, stamp } => {
+                let commands = set_aside_by_hand(&view.data, stamp).into_iter();
+                commands.map(|command| self.on_node(&command)).collect()
+            }
+            NodeStep::Recreate { new, stamp } => {
+                let mut commands = match self.settings_file {
+                    Some(file) => self.edit_file(file, new, stamp),
+                    None => self.make_again(new, stamp),
+                };
+                if self.settings_file.is_some() {
+                    commands.push(format!("{docker} start {name}"));
+                }
+                // It was taken away for the stop, and a container made from that one has none, either.
+                let restart = self.restart;
+                let restart = restart.map(|how| format!("{docker} update --restart={how} {name}"));
+                commands.extend(restart);
+                commands
+            }
+        }
+    }
+
+    fn edit_file(&self, file: &str, new: &NewStart, stamp: &str) -> Vec<String> {
+        let kept = quote(&aside(file, stamp));
+        let file = quote(file);
+        let mut flags = new.removed.clone();
+        flags.extend(["initial-cluster", "initial-cluster-state"].map(str::to_owned));
+        let drop: Vec<_> = flags
+            .iter()
+            .map(|flag| format!("-e '/^{flag}:/d'"))
+            .collect();
+        let add = format!(
+            "initial-cluster: \"{}\"\\ninitial-cluster-state: existing\\n",
+            new.initial_cluster
+        );
+        [
+            format!("cp -a {file} {kept}"),
+            format!("sed -i {} {file}", drop.join(" ")),
+            format!("printf {} >> {file}", quote(&add)),
+        ]
+        .map(|command| self.on_node(&command))
+        .to_vec()
+    }
+
+    fn make_again(&self, new: &NewStart, stamp: &str) -> Vec<String> {
+        let (host, name) = (quote(self.host), quote(self.container));
+        let kept = quote(&names::kept(self.container, stamp));
+        let mut edit = format!("docker-inspect-run --host {host} {kept}");
+        for (flag, value) in [
+            ("initial-cluster-state", "existing"),
+            ("initial-cluster", &new.initial_cluster),
+        ] {
+            let set = if self.lacking.contains(&flag) {
+                // An argument that is nowhere cannot be changed, only said in the environment.
+                let variable = flag.to_uppercase().replace('-', "_");
+                format!(" --set-env ETCD_{variable}={}", quote(value))
+            } else {
+                format!(" --set-arg {flag}={}", quote(value))
+            };
+            edit.push_str(&set);
+        }
+        for flag in &new.removed {
+            edit.push_str(&format!(" --unset-arg {flag}"));
+        }
+        vec![
+            format!("docker -H {host} rename {name} {kept}"),
+            format!("{edit} --name {name} | DOCKER_HOST={host} sh"),
+        ]
+    }
+
+    /// What works on the node's own files: typed where the other commands are it must not touch that machine's.
+    fn on_node(&self, command: &str) -> String {
+        let host = self.host;
+        if host.starts_with("ssh://") {
+            return format!("ssh {} {}", quote(host), quote(command));
+        }
+        if host.starts_with("unix://") {
+            return command.to_owned();
+        }
+        format!("# on {host}: {command}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::NodeView;
+
+    /// Pasted together, they must do on the node what the tool does.
+    #[test]
+    fn what_is_typed_by_hand_leaves_a_container_that_comes_back_after_a_reboot() {
+        let new = NewStart {
+            initial_cluster: "a=https://1:2380".to_owned(),
+            removed: Vec::new(),
+        };
+        let typed = |host| Typed {
+            container: "etcd",
+            host,
+            settings_file: None,
+            restart: Some("on-failure:5"),
+            lacking: &["initial-cluster-state"],
+        };
+        let stamp = "20261122T101530Z";
+        let recreate = NodeStep::Recreate { new: &new, stamp };
+        let recreate = typed("ssh://root@n2").commands(recreate);
+        let made = "--set-env ETCD_INITIAL_CLUSTER_STATE=existing --set-arg initial-cluster=a=https://1:2380";
+        assert!(recreate[1].contains(made), "{recreate:?}");
+        let last = recreate.last().unwrap();
+        assert_eq!(
+            last,
+            "docker -H ssh://root@n2 update --restart=on-failure:5 etcd"
+        );
+
+        let mut view = NodeView::default();
+        view.data.paths_on_node = vec!["/var/lib/etcd/member".to_owned()];
+        let aside = |host| {
+            let step = NodeStep::SetAside { view: &view, stamp };
+            typed(host).commands(step).remove(0)
+        };
+        let command = format!("mv -nT /var/lib/etcd/member /var/lib/etcd/member.before-{stamp}");
+        assert_eq!(aside("unix:///run/docker.sock"), command);
+        assert_eq!(
+            aside("ssh://root@n2"),
+            format!("ssh ssh://root@n2 '{command}'")
+        );
+        assert_eq!(
+            aside("tcp://n2:2376"),
+            format!("# on tcp://n2:2376: {command}")
+        );
+    }
+}

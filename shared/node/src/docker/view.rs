@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::RefusalId;
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+use super::containers::Containers;
+use crate::view::{NodeTerms, Obstacle};
+
+/// How a person does things to a container.
+pub fn words(container: &str) -> NodeTerms {
+    NodeTerms {
+        process: "container".to_owned(),
+        recreate: None,
+        change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
+        unfreeze: format!("docker unpause {container}"),
+        missing: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
+            .to_owned(),
+        not_started: String::new(),
+        certificates: "renew it first with the distribution's own command (`rke cert rotate`, \
+                       kubespray's `cluster.yml` playbook)"
+            .to_owned(),
+    }
+}
+
+/// A container's restart policy as `docker update --restart` takes it.
+pub fn restart(inspect: &Value) -> String {
+    let policy = &inspect["HostConfig"]["RestartPolicy"];
+    let name = policy["Name"].as_str().unwrap_or("no");
+    match policy["MaximumRetryCount"].as_i64() {
+        Some(maximum @ 1..) => format!("{name}:{maximum}"),
+        _ => name.to_owned(),
+    }
+}
+
+/// What the containers themselves forbid.
+pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
+    let mut found = Vec::new();
+    let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
+        found.push(Obstacle {
+            refusal,
+            sentence,
+            remedy: remedy.to_owned(),
+        });
+    };
+    let Some(template) = containers.template() else {
+        return found;
+    };
+    if template["HostConfig"]["AutoRemove"].as_bool() == Some(true) {
+        add(
+            RefusalId::AutoRemove,
+            format!("{place} was created with `--rm`: stopping it would delete it"),
+            "re-create it without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
+        );
+    }
+    let label = |name: &str| template["Config"]["Labels"][name].as_str();
+    if let Some(service) = label("com.docker.swarm.service.name") {
+        add(
+            RefusalId::NotOursToChange,
+            format!("{place} is a task of the Swarm service \"{service}\""),
+            "Swarm re-creates its tasks automatically: remove the member, clear its volume, add it again, and give the service the new settings with `docker service update`",
+        );
+    }
+    if let Some(project) = label("com.docker.compose.project") {
+        add(
+            RefusalId::ComposeProject,
+            format!("{place} belongs to the compose project \"{project}\""),
+            "if you override this refusal, remove the old container with `kubectl etcd-replace cleanup` before the next `docker compose` command",
+        );
+    } else if is_held(template, Timestamp::now()) {
+        add(
+            RefusalId::HeldByAService,
+            format!("{place} runs in the foreground, so a systemd service probably manages it"),
+            "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement; if there is no such service, override this refusal",
+        );
+    }
+    if !containers.referring.is_empty() {
+        add(
+            RefusalId::ReferringContainers,
+            format!("{place} is used by {}", containers.referring.join(", ")),
+            "stop them, and re-create them after the replacement",
+        );
+    }
+    if let Err(error) = super::definition::editable(template) {
+        add(
+            RefusalId::ConfigFile,
+            format!("{place}: {error}"),
+            "re-create it with etcd's flags as separate arguments first (docker-inspect-run prints the command)",
+        );
+    }
+    found
+}
+
+/// Whether a client may hold it, which would see it end and make its own again: `docker run` without
+/// `--detach` attaches to it. kubespray's unit does so 15 s after the end
+/// (roles/etcd/templates/etcd-docker.service.j2).
+fn is_held(inspect: &Value, now: Timestamp) -> bool {
+    const COMES_BACK: SignedDuration = SignedDuration::from_secs(30);
+    let is = |at: &str| inspect.pointer(at).and_then(Value::as_bool) == Some(true);
+    let ended = inspect.pointer("/State/FinishedAt").and_then(Value::as_str);
+    let ended = ended.and_then(|at| at.parse::<Timestamp>().ok());
+    let lives = is("/State/Running") || is("/State/Restarting");
+    (is("/Config/AttachStdout") || is("/Config/AttachStderr"))
+        && (lives || ended.is_some_and(|at| now.duration_since(at).abs() < COMES_BACK))
+}
+
+/// The program that is etcd in this container.
+pub(crate) fn etcd_program(inspect: &Value) -> String {
+    let is_etcd = |word: &str| word.rsplit('/').next() == Some("etcd");
+    let path = inspect["Path"].as_str().unwrap_or_default();
+    if is_etcd(path) {
+        return path.to_owned();
+    }
+    let words = inspect["Args"].as_array().into_iter().flatten();
+    words
+        .filter_map(Value::as_str)
+        .find(|word| is_etcd(word))
+        .unwrap_or("etcd")
+        .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_program_is_found_behind_an_entrypoint_script() {
+        let case = |path: &str, args: &[&str]| {
+            etcd_program(&serde_json::json!({ "Path": path, "Args": args }))
+        };
+        assert_eq!(
+            case("/usr/local/bin/etcd", &["--name=a"]),
+            "/usr/local/bin/etcd"
+        );
+        assert_eq!(case("/entry.sh", &["/opt/etcd", "--name"]), "/opt/etcd");
+        assert_eq!(case("/entry.sh", &[]), "etcd");
+    }
+}

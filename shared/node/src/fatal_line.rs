@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+/// The line of a log's end that says why it ended: the panic's or fatal one, else the last.
+pub fn last_words<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
+    let last = || lines.iter().rev().find(|line| !line.is_empty()).copied();
+    fatal_line(lines.iter().copied()).or_else(|| last().map(str::to_owned))
+}
+
+/// What etcd says before it ends itself with code 0, since its member was removed
+/// (etcdserver/server.go and rafthttp's peer, 3.3 to 3.6).
+const REMOVED: &str = "permanently removed from the cluster";
+
+/// The last line of a panic or of a fatal end, or of an end that each start repeats.
+pub fn fatal_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let says_why = |line: &&str| {
+        line.starts_with("panic:")
+            || line.starts_with("fatal error:")
+            || line.contains("\"level\":\"fatal\"")
+            || line.contains("\"level\":\"panic\"")
+            || line.contains(" C | ")
+            || line.contains(REMOVED)
+    };
+    let lines = lines.into_iter().map(str::trim);
+    lines.filter(says_why).last().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_line_that_says_why_comes_before_the_last() {
+        let lines = [
+            "{\"level\":\"info\"}",
+            "panic: freepages",
+            "goroutine 1:",
+            "",
+        ];
+        assert_eq!(last_words(lines).as_deref(), Some("panic: freepages"));
+        assert_eq!(fatal_line(lines).as_deref(), Some("panic: freepages"));
+    }
+
+    #[test]
+    fn without_one_the_last_line_is_the_last_word_but_not_a_fatal_one() {
+        let lines = ["started", "received terminated signal", ""];
+        assert_eq!(
+            last_words(lines).as_deref(),
+            Some("received terminated signal")
+        );
+        assert_eq!(fatal_line(lines), None);
+    }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::{Kind, ShownError};
+use diagnosis::model::{Refusal, RefusalId};
+
+use super::docker::Docker;
+use super::service::SystemdService;
+use super::static_pod::StaticPod;
+use super::{MemberManager, NodeKind, NodeRequest, not_ours};
+
+/// Every kind of node, in the order in which they are asked.
+pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
+
+/// A node, or why there is none to work on.
+pub enum Opened {
+    /// Ready to be looked at.
+    Ready(Box<dyn MemberManager>),
+    /// Nothing can be done with it.
+    Refused(Refusal),
+}
+
+/// Opens the target's node by the first kind that it is of.
+///
+/// # Errors
+/// What reaches it cannot be set up.
+pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Opened, ShownError> {
+    for kind in KINDS {
+        if kind.is_for(request) {
+            return Ok(Opened::Ready(kind.open(request).await?));
+        }
+    }
+    // A login that the user can correct is no reason to talk about removing the member.
+    if let Some(Err(error)) = request.discovered_node().map(|node| node.machine)
+        && error.kind() == Kind::Usage
+    {
+        return Err(error);
+    }
+    let missing = KINDS.iter().find_map(|kind| kind.missing(request));
+    let refusal = missing.or_else(|| not_ours::refusal(request));
+    Ok(Opened::Refused(
+        refusal.unwrap_or_else(|| unreachable(request, health_command)),
+    ))
+}
+
+fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
+    let (named, access) = (request.named, &request.observation.access);
+
+    let notes = access.notes.join("; ");
+    let mut why = if notes.is_empty() {
+        String::new()
+    } else {
+        format!(": {notes}")
+    };
+    let strays = strays(request);
+    if !strays.is_empty() {
+        why.push_str(&format!(
+            "; these processes match no member's name or URL: {}",
+            strays.join(", ")
+        ));
+    }
+    // A list that no majority stands behind is no ground for removing anything.
+    let is_current = request.observation.has_current_list();
+    let gone = if request.is_healthy() {
+        "The member itself is healthy, so there is nothing to replace."
+    } else if is_current {
+        "Only if the machine is gone for good, remove the member and join a new node with your \
+         installer, for example with `rke up` or `kubeadm join --control-plane`."
+    } else {
+        "Do not remove, replace or wipe anything until a majority of the members responds."
+    };
+    let rights = notes.contains("403 Forbidden").then(|| {
+        // Roles are printed for whoever may grant them.
+        "kubectl etcd-health --rbac".to_owned()
+    });
+    let removal = request.removal();
+    Refusal::new(
+        RefusalId::NodeUnreachable,
+        format!("cannot find the etcd process of \"{named}\", which may still run{why}"),
+        format!("{WAYS}\n{gone}"),
+    )
+    .with(
+        std::iter::once(health_command.to_owned())
+            .chain(rights)
+            .chain(removal),
+    )
+}
+
+/// Processes that look like etcd's and belong to no entry of the list: a backup's, an exporter's.
+fn strays(request: &NodeRequest<'_>) -> Vec<String> {
+    let unlisted = request.observation.members.iter();
+    unlisted
+        .filter(|member| member.listed.is_none())
+        .filter_map(|member| member.process.as_ref())
+        .map(|process| {
+            let (name, state, place) = (&process.name, &process.state_text, &process.seen_on);
+            format!("\"{name}\" ({state}) on {place}")
+        })
+        .collect()
+}
+
+/// How else a node can be reached.
+const WAYS: &str = "Reach the node in another way:\n\
+                    - Log in to it with `--ssh USER@ADDRESS`.\n\
+                    - Run this command on the node with `--via local`.\n\
+                    - If etcd is a Docker container, name its engine with `--docker-host`.\n\
+                    - If this API server is down, point the kubeconfig at another one.";

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Work on a node. A transport runs the node helper there; a member manager stops, configures and
+//! starts etcd; `data` handles the member's files for every combination of the two.
+
+mod data;
+mod docker;
+mod error;
+mod fatal_line;
+mod kind;
+mod kinds;
+mod manager;
+mod not_ours;
+mod runtime;
+mod service;
+mod settings_text;
+mod static_pod;
+mod transport;
+pub mod view;
+mod words;
+
+pub use data::Places;
+pub use data::names::{LOCK_FILE, RECORD_FILE, RECOVERY_DIRECTORY};
+pub use error::NodeError;
+pub use fatal_line::fatal_line;
+pub use kind::{NodeKind, NodeRequest};
+pub use kinds::{KINDS, Opened, open};
+pub use manager::{Leftover, LeftoverKind, MemberManager, NewStart, NodeStep, Watch};
+pub use transport::docker::live::remove_all as remove_helper_containers;
+pub use transport::docker::names::LABEL as CONTAINER_LABEL;
+pub use view::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE, RunRecord};

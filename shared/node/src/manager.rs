@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cluster::machine::Machine;
+use serde::{Deserialize, Serialize};
+
+use super::NodeError;
+use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
+
+/// Told how many bytes of how many are done; `false` ends the work, which can be done again.
+pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
+
+/// What a replacement does on the target's node, whatever runs etcd there.
+///
+/// Every call can be repeated: what is done already is left as it is.
+#[async_trait(?Send)]
+pub trait MemberManager {
+    /// What and where, such as `container "etcd" on ssh://root@10.0.0.2`.
+    fn place(&self) -> String;
+
+    /// From now on the work is that of another run: one that is taken over.
+    fn work_for(&mut self, run: &str);
+
+    /// Looks: process, settings, data, locks, obstacles.
+    async fn observe(&self) -> Result<NodeView, NodeError>;
+
+    /// Forgets what was seen before: the next look is a fresh one.
+    fn look_afresh(&self);
+
+    /// The definition of the process as it is, and a script that makes it again by hand, before
+    /// and after the change.
+    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError>;
+
+    /// Writes the lock file beside the data; it fails where another run's lies there.
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError>;
+
+    /// Writes the run record beside the data (0600).
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError>;
+
+    /// Takes lock file, run record and the hold on the database away again.
+    async fn release(&self) -> Result<(), NodeError>;
+
+    /// Keeps the process from starting by itself, stops it, sees it gone, and takes the exclusive
+    /// lock that etcd takes on its database.
+    async fn stop(&self) -> Result<(), NodeError>;
+
+    /// Renames the member's data beside itself. Returns the pairs (from, to) renamed.
+    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError>;
+
+    /// Copies what was set aside under this stamp or later to the folder of `--aside-dir`, reads the copies
+    /// back and compares them. Returns the pairs (what was set aside, its copy).
+    async fn copy_away(
+        &self,
+        stamp: &str,
+        watch: Watch<'_>,
+    ) -> Result<Vec<(String, String)>, NodeError>;
+
+    /// Removes the originals of what was just copied and compared.
+    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError>;
+
+    /// Lets go of the database and writes the new definition; the old one is kept.
+    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError>;
+
+    /// Starts it, with the restart behaviour that was saved.
+    async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
+
+    /// Takes back what `write_start` did under this stamp, while the member is stopped. A service
+    /// needs nothing, because stopping it removes the new settings.
+    async fn undo_start(&self, _: &MemberDefinition, _stamp: &str) -> Result<(), NodeError> {
+        Ok(())
+    }
+
+    /// Puts everything back as it was saved: definition, restart behaviour, running or not.
+    async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
+
+    /// The last lines of its log.
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
+
+    /// What earlier runs set aside on this node.
+    async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError>;
+
+    /// Removes one of them for good.
+    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError>;
+
+    /// For a member in a plain container: a container with the same image and data, but no network.
+    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+        Ok(None)
+    }
+
+    /// For a member in a pod: the image that contains etcd.
+    async fn pod_image(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
+    /// What an operator would type for a step.
+    fn commands(&self, step: NodeStep<'_>) -> Vec<String>;
+
+    /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
+    /// report, as an error if they have not recovered, or `None` if the manager knows of none.
+    async fn wait_ready(&self, _: &base::stop_flag::StopFlag) -> Option<Result<String, String>> {
+        None
+    }
+}
+
+/// Steps that happen on the node, for [`MemberManager::commands`].
+#[derive(Clone, Copy, Debug)]
+pub enum NodeStep<'a> {
+    /// Save the definition.
+    Save,
+    /// Stop.
+    Stop,
+    /// Set the data aside under this stamp.
+    SetAside {
+        /// What the view says of the data.
+        view: &'a NodeView,
+        /// Stamp in the new names.
+        stamp: &'a str,
+    },
+    /// Write the new definition and start it.
+    Recreate {
+        /// The change.
+        new: &'a NewStart,
+        /// Stamp in the old one's new name.
+        stamp: &'a str,
+    },
+}
+
+/// Something that an earlier run set aside.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leftover {
+    /// What it is.
+    pub kind: LeftoverKind,
+    /// What it is in words before its name, such as "the stopped container".
+    pub what: String,
+    /// Its name: a definition's, or a path on the node.
+    pub name: String,
+    /// The path as the helper sees it; empty for a definition.
+    pub inner_path: String,
+}
+
+/// Kinds of [`Leftover`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LeftoverKind {
+    /// A process definition: a stopped container, a manifest.
+    Definition,
+    /// A folder of a member's data.
+    Data,
+}
+
+/// How the new start differs from the old one; all else stays.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewStart {
+    /// `--initial-cluster`; `--initial-cluster-state` becomes `existing` with it.
+    pub initial_cluster: String,
+    /// Settings that must not come along, by flag name.
+    pub removed: Vec<String>,
+}

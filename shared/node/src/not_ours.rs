@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The refusal for a member that no member manager can work on, although its node is known.
+
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{Distribution, ProcessKind, Refusal, RefusalId};
+use diagnosis::view::ClusterView;
+
+use super::NodeRequest;
+
+/// `None` if nothing shows what runs the member.
+pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
+    let candidate = Candidate::new(
+        ClusterView::new(request.observation),
+        request.target.clone(),
+    );
+    let is_on_node = request
+        .discovered_node()
+        .is_some_and(|node| node.machine.is_ok());
+    of_candidate(&candidate, request.named, is_on_node)
+}
+
+fn of_candidate(candidate: &Candidate<'_>, named: &str, is_on_node: bool) -> Option<Refusal> {
+    let refusal = |what: &str, remedy: &str| {
+        Refusal::new(
+            RefusalId::NotOursToChange,
+            format!("member {named} {what}"),
+            remedy,
+        )
+    };
+    if let Some((distribution, procedure)) = candidate.managed_by().zip(candidate.procedure()) {
+        let what = format!(
+            "is managed by {}, so this tool does not change it",
+            distribution.name()
+        );
+        return Some(match candidate.blockers().into_iter().next() {
+            None => refusal(&what, &procedure.text).with(procedure.commands),
+            Some(blocker) => refusal(
+                &what,
+                &format!(
+                    "Do not replace it by hand either: {}. {}",
+                    blocker.sentence, blocker.remedy
+                ),
+            )
+            .with(blocker.commands),
+        });
+    }
+    let is_rancher = matches!(
+        candidate.view.observation.distribution(),
+        Some(Distribution::Rke2 | Distribution::K3s)
+    );
+    let process = candidate
+        .member()
+        .and_then(|member| member.seen.process.as_ref());
+    if is_on_node && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
+        return Some(refusal(
+            "is not run by a systemd unit, so this tool cannot keep it stopped",
+            "Run it as a systemd service, or replace it by hand as the documentation of etcd or of your distribution describes.",
+        ));
+    }
+    let remedy = match is_rancher {
+        true => "Add `--ssh USER@ADDRESS`, or run this command on its node with `--via local`.",
+        false => {
+            "If kubeadm created it, pass the kubeconfig of its cluster, or use `--ssh USER@ADDRESS`."
+        }
+    };
+    process?.is_kubelet_managed().then(|| {
+        refusal(
+            "is a pod that cannot be changed with the access in use",
+            remedy,
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnosis::testing::{at, cluster, crash_loop, findings, id, listed};
+    use diagnosis::view::Target;
+
+    use super::*;
+
+    /// The refusal for member 2, and the commands that health advises.
+    fn advice(distribution: Distribution, broken: &[usize]) -> (Refusal, Vec<String>) {
+        let mut observation = cluster(3);
+        observation.access.distribution = Some(distribution);
+        for index in broken {
+            crash_loop(
+                at(&mut observation, *index),
+                &[
+                    "panic: freepages: failed to get all reachable pages (page 5: multiple references)",
+                ],
+            );
+        }
+        at(&mut observation, 2).process.as_mut().unwrap().kind = ProcessKind::LocalProcess;
+        let candidate = Candidate::new(
+            ClusterView::new(&observation),
+            Target::of(Some(&listed(2)), None),
+        );
+        let refusal = of_candidate(&candidate, "n2", true).unwrap();
+        (
+            refusal,
+            findings(observation.clone())
+                .into_iter()
+                .take(1)
+                .flat_map(|finding| finding.remedy.commands)
+                .collect(),
+        )
+    }
+
+    #[test]
+    fn both_plugins_print_the_procedure_of_the_distribution_only_when_it_is_safe() {
+        for (distribution, removal) in [
+            (
+                Distribution::K0s,
+                "k0s etcd leave --peer-address 10.0.0.2".to_owned(),
+            ),
+            (Distribution::Canonical, format!("member remove {}", id(2))),
+            (Distribution::Kops, format!("member remove {}", id(2))),
+            (Distribution::OpenShift, format!("member remove {}", id(2))),
+            (Distribution::Talos, format!("etcd remove-member {}", id(2))),
+        ] {
+            let (refusal, advised) = advice(distribution, &[2]);
+            assert!(refusal.commands.concat().contains(&removal), "{refusal:?}");
+            assert_eq!(refusal.commands, advised);
+            for broken in [&[][..], &[2, 3]] {
+                let (refusal, _) = advice(distribution, broken);
+                assert!(
+                    refusal.remedy.starts_with("Do not replace it"),
+                    "{refusal:?}"
+                );
+                assert!(!refusal.commands.concat().contains(&removal));
+            }
+        }
+    }
+}

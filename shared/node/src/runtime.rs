@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::human::counted;
+use diagnosis::model::{ProcessObservation, ProcessState};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::view::RuntimeState;
+
+/// Restarts as recent as this speak for a loop even while the process runs for a moment: a long
+/// walk over the database comes before each panic.
+const WINDOW: SignedDuration = SignedDuration::from_mins(10);
+
+/// What the process does by the runtime's word.
+pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
+    match process.state {
+        ProcessState::Restarting => RuntimeState::CrashLooping,
+        ProcessState::Paused => RuntimeState::Paused,
+        ProcessState::Exited | ProcessState::Created => RuntimeState::Stopped,
+        ProcessState::Running | ProcessState::Unknown => {
+            if process.restart_count.unwrap_or(0) >= 2 && ended_lately(process, now) {
+                RuntimeState::CrashLooping
+            } else {
+                RuntimeState::Running
+            }
+        }
+    }
+}
+
+/// It runs, and is not the first run: one ended so lately that how it ended counts.
+pub fn restarted_lately(process: &ProcessObservation, now: Timestamp) -> bool {
+    let runs = matches!(process.state, ProcessState::Running | ProcessState::Unknown);
+    runs && process.restart_count.unwrap_or(0) >= 1 && ended_lately(process, now)
+}
+
+fn ended_lately(process: &ProcessObservation, now: Timestamp) -> bool {
+    process
+        .finished_at
+        .is_some_and(|at| now.duration_since(at) < WINDOW)
+}
+
+/// Evidence for the state, for a person.
+pub fn runtime_text(process: &ProcessObservation) -> String {
+    let mut text = process.state_text.clone();
+    if let Some(count) = process.restart_count.filter(|count| *count > 0) {
+        text.push_str(&format!(", restarted {}", counted(count, "time")));
+    }
+    if process.oom_killed {
+        text.push_str(", killed for lack of memory");
+    }
+    if let Some(error) = &process.error {
+        text.push_str(&format!(", {error}"));
+    }
+    text
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Settings with which a replacement could do something other than what its plan says.
+
+use cluster::systemd::{EtcdService, RancherServer, UnitError};
+use diagnosis::model::EtcdConfig;
+
+use super::drop_ins::{self, JOIN_DROP_IN};
+use super::service_type::{Program, Service};
+use crate::NewStart;
+
+const OTHER_PATHS: &str = "gives the service paths that differ from the node's";
+const UNSUPPORTED: [(&str, &str); 9] = [
+    ("RootDirectory", OTHER_PATHS),
+    ("RootImage", OTHER_PATHS),
+    ("DynamicUser", OTHER_PATHS),
+    ("BindPaths", OTHER_PATHS),
+    ("BindReadOnlyPaths", OTHER_PATHS),
+    ("TemporaryFileSystem", OTHER_PATHS),
+    ("PassEnvironment", "takes variables from outside the unit"),
+    (
+        "Transient",
+        "means that the unit disappears when it is stopped",
+    ),
+    (
+        "BoundBy",
+        "lists units that would stop with it and stay stopped",
+    ),
+];
+
+/// Programs that cannot delete or restore data, write settings or change the member list.
+const HARMLESS_HOOKS: [&str; 10] = [
+    "mkdir",
+    "chown",
+    "chmod",
+    "restorecon",
+    "ionice",
+    "renice",
+    "sleep",
+    "test",
+    "true",
+    "echo",
+];
+
+/// The first such setting. `running` is the configuration of the unit's etcd process.
+pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(), UnitError> {
+    for (property, problem) in UNSUPPORTED {
+        if !matches!(service.unit.get(property), "" | "no") {
+            return Err(UnitError::new(format!("{property}="), problem));
+        }
+    }
+    if let Some(later) = service
+        .unit
+        .files()
+        .skip(1)
+        .find(|path| path.rsplit('/').next() > Some(JOIN_DROP_IN) && path.starts_with("/etc/"))
+    {
+        return Err(UnitError::new(
+            later,
+            format!("sorts after {JOIN_DROP_IN} and could override it"),
+        ));
+    }
+    match &service.program {
+        Program::Etcd(etcd) => check_etcd(service, etcd, running),
+        Program::Rancher(server) => check_rancher(server),
+    }
+}
+
+fn check_etcd(
+    service: &Service,
+    etcd: &EtcdService,
+    running: Option<&EtcdConfig>,
+) -> Result<(), UnitError> {
+    for hook in ["ExecStartPre", "ExecStop", "ExecStopPost"] {
+        let is_harmless = |path: &str| {
+            HARMLESS_HOOKS
+                .iter()
+                .any(|name| path.rsplit('/').next() == Some(name))
+        };
+        if let Some(program) = service.unit.programs(hook).find(|path| !is_harmless(path)) {
+            return Err(UnitError::new(
+                format!("{hook}="),
+                format!("runs {program}, which could change etcd's data or settings"),
+            ));
+        }
+    }
+    let is_temporary = ["/tmp/", "/var/tmp/"]
+        .iter()
+        .any(|path| service.places.member().starts_with(path));
+    if is_temporary && service.unit.get("PrivateTmp") != "no" {
+        return Err(UnitError::new("PrivateTmp=", OTHER_PATHS));
+    }
+    // A drop-in could only hide it until the replacement ends.
+    if etcd.config.is_true("force-new-cluster") {
+        return Err(UnitError::new(
+            "force-new-cluster",
+            "is set, so the new member would leave the cluster at its next restart",
+        ));
+    }
+    for flag in ["name", "data-dir", "wal-dir", "initial-advertise-peer-urls"] {
+        let value = |config: &EtcdConfig| config.get(flag).unwrap_or_default().to_owned();
+        if running.is_some_and(|running| value(running) != value(&etcd.config)) {
+            return Err(UnitError::new(
+                flag,
+                "differs between the running process and the unit's files",
+            ));
+        }
+    }
+    drop_ins::join_files(service.unit.name(), etcd, &NewStart::default()).map(drop)
+}
+
+fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
+    for key in [
+        "cluster-reset",
+        "cluster-reset-restore-path",
+        "datastore-endpoint",
+        "disable-etcd",
+    ] {
+        if let Some((_, source)) = server
+            .setting(key)
+            .filter(|(value, _)| !matches!(*value, "" | "false"))
+        {
+            return Err(UnitError::new(
+                format!("{key} in {source}"),
+                "would keep the server from joining",
+            ));
+        }
+    }
+    for (value, source) in server.occurrences("etcd-arg") {
+        let mut flags = [
+            "data-dir",
+            "wal-dir",
+            "force-new-cluster",
+            "initial-cluster",
+        ]
+        .into_iter();
+        if let Some(flag) = flags.find(|flag| value.contains(flag)) {
+            return Err(UnitError::new(
+                format!("etcd-arg in {source}"),
+                format!("overrides {flag}"),
+            ));
+        }
+    }
+    Ok(())
+}

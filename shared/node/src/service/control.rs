@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Commands and file changes for one unit.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::shell::{join, quote};
+use cluster::machine::{HELPER_INPUT, Machine};
+use cluster::systemd::Unit;
+
+use super::drop_ins::NewFile;
+use crate::NodeError;
+use crate::transport::{HelperRunner as _, MachineRunner, check};
+
+/// By default, systemd waits 90 s before it kills a service, and 90 s more for it to exit.
+const TIMEOUT: Duration = Duration::from_secs(240);
+
+pub(super) struct UnitControl {
+    pub runner: MachineRunner,
+    pub name: String,
+}
+
+impl UnitControl {
+    pub fn new(machine: Arc<dyn Machine>, name: String) -> Self {
+        let place = format!("{name} on {}", machine.name());
+        Self {
+            runner: MachineRunner { place, machine },
+            name,
+        }
+    }
+
+    pub fn machine(&self) -> &dyn Machine {
+        self.runner.machine.as_ref()
+    }
+
+    /// A lost connection takes precedence, because it is then the real cause.
+    pub fn error(&self, why: impl std::fmt::Display) -> NodeError {
+        match self.machine().check_connection() {
+            Err(lost) => NodeError::of_machine(lost),
+            Ok(()) => NodeError::Unexpected {
+                place: self.runner.place.clone(),
+                why: why.to_string(),
+            },
+        }
+    }
+
+    pub async fn unit(&self) -> Result<Unit, NodeError> {
+        let units = Unit::list(self.machine(), &[&self.name]).await;
+        let mut units =
+            units.map_err(|error| self.error(format!("`systemctl show` failed: {error}")))?;
+        units
+            .pop()
+            .ok_or_else(|| self.error("the unit no longer exists"))
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    pub async fn run(&self, command: &[&str]) -> Result<String, NodeError> {
+        let why = match tokio::time::timeout(TIMEOUT, self.machine().run(command)).await {
+            Ok(Ok(output)) if output.code == Some(0) => {
+                return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+            }
+            Ok(Ok(output)) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("it did not finish within {} s", TIMEOUT.as_secs()),
+        };
+        Err(self.error(format!("`{}` failed: {why}", join(command.iter().copied()))))
+    }
+
+    /// The last messages of the unit's journal.
+    pub async fn journal(
+        &self,
+        lines: u32,
+        since: Option<jiff::Timestamp>,
+    ) -> Result<Vec<String>, NodeError> {
+        let (lines, since) = (
+            lines.to_string(),
+            since.map(|time| format!("--since=@{}", time.as_second())),
+        );
+        let mut command = vec![
+            "journalctl",
+            "--quiet",
+            "--output=cat",
+            "--lines",
+            &lines,
+            "--unit",
+            &self.name,
+        ];
+        command.extend(since.as_deref());
+        Ok(self
+            .run(&command)
+            .await?
+            .lines()
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// A shell command for the node, as the operator would type it where the plugin runs.
+    pub(crate) fn for_operator(&self, command: &str) -> String {
+        let sudo = match self.machine().is_local() {
+            true => "sudo".to_owned(),
+            false => join(["ssh", self.machine().name(), "sudo"]),
+        };
+        if !command.contains(['\'', '>', '&']) {
+            return format!("{sudo} {command}");
+        }
+        // A redirection at the end needs root only for the file.
+        match command
+            .rsplit_once(" >")
+            .filter(|(_, path)| !path.contains('\''))
+        {
+            Some((source, path)) => format!("{source} | {sudo} tee {path}"),
+            None => format!("printf %s {} | {sudo} sh", quote(command)),
+        }
+    }
+
+    pub async fn exists(&self, path: &str) -> Result<bool, NodeError> {
+        match self.machine().metadata(path).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(self.error(format!("cannot read {path}: {error}"))),
+        }
+    }
+
+    pub async fn helper(&self, words: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
+        check(&self.runner.place, self.runner.run(words, input).await?).map(drop)
+    }
+
+    /// Writes each file atomically and durably, in order.
+    pub async fn write(&self, files: &[NewFile]) -> Result<(), NodeError> {
+        for file in files {
+            if !self.exists(file.directory()).await? {
+                self.run(&["mkdir", "-p", "-m", "755", file.directory()])
+                    .await?;
+            }
+            let [option, value] = file
+                .like
+                .as_deref()
+                .map_or(["--mode", "644"], |like| ["--like", like]);
+            let words = ["write", &file.path, "--from", HELPER_INPUT, option, value];
+            self.helper(&words, Some(file.text.as_bytes())).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn reload(&self) -> Result<(), NodeError> {
+        self.run(&["systemctl", "daemon-reload"]).await.map(drop)
+    }
+
+    /// Removes files of ours, and their directory if it is then empty, and reloads systemd.
+    pub async fn remove(&self, paths: &[String]) -> Result<(), NodeError> {
+        let directory = quote(&super::drop_ins::path(&self.name, ""));
+        let paths = join(paths.iter().map(String::as_str));
+        // The subshell finishes even if this command is killed, so systemd is not left with files
+        // that no longer exist.
+        let script = format!(
+            "(rm -f {paths} || exit; rmdir {directory} 2>/dev/null; systemctl daemon-reload) & wait $!"
+        );
+        self.run(&["sh", "-c", &script]).await.map(drop)
+    }
+
+    /// Does not wait: etcd reports that it is ready only after it has received all data.
+    pub async fn start(&self) -> Result<(), NodeError> {
+        // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
+        let _ = self.run(&["systemctl", "reset-failed", &self.name]).await;
+        self.run(&["systemctl", "start", "--no-block", &self.name])
+            .await
+            .map(drop)
+    }
+
+    /// A kube-apiserver unit with `Requires=etcd.service` keeps running with this job mode.
+    pub(crate) fn stop_command(&self) -> [&str; 4] {
+        [
+            "systemctl",
+            "stop",
+            "--job-mode=ignore-dependencies",
+            &self.name,
+        ]
+    }
+}

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The files that a replacement adds to a unit. No I/O.
+
+use base::shell::{join, quote};
+use cluster::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
+
+use crate::words::{Words, flag_of};
+use crate::{NewStart, settings_text};
+
+pub(super) const JOIN_DROP_IN: &str = "zz-kubectl-etcd-join.conf";
+const JOIN_ENVIRONMENT: &str = "zz-kubectl-etcd-join.env";
+pub(super) const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
+
+pub(super) struct NewFile {
+    pub path: String,
+    pub text: String,
+    /// The file whose owner and mode it gets.
+    pub like: Option<String>,
+}
+
+impl NewFile {
+    pub fn new(path: String, text: &str) -> Self {
+        Self {
+            path,
+            text: format!("# Written by kubectl etcd-replace.\n{text}"),
+            like: None,
+        }
+    }
+
+    pub fn directory(&self) -> &str {
+        self.path
+            .rsplit_once('/')
+            .map_or("/", |(directory, _)| directory)
+    }
+
+    /// The shell commands that write it.
+    pub fn commands(&self) -> Vec<String> {
+        let mut commands = vec![join(["mkdir", "-p", self.directory()])];
+        commands.extend(
+            self.like
+                .as_ref()
+                .map(|like| join(["cp", "-p", like, &self.path])),
+        );
+        commands.push(format!(
+            "printf '%s\\n' {} >{}",
+            join(self.text.lines()),
+            quote(&self.path)
+        ));
+        commands
+    }
+}
+
+/// A file in the unit's drop-in directory.
+pub(super) fn path(unit: &str, name: &str) -> String {
+    format!("/etc/systemd/system/{unit}.d/{name}")
+}
+
+/// The drop-in comes first, so that it never refers to a file that was already removed.
+pub(super) fn join_paths(unit: &str) -> Vec<String> {
+    [JOIN_DROP_IN, JOIN_ENVIRONMENT, JOIN_CONFIG]
+        .map(|name| path(unit, name))
+        .to_vec()
+}
+
+/// Unlike a condition, an assertion makes `systemctl start` fail, so a playbook notices. Masking
+/// does not work for a unit file in `/etc/systemd/system`.
+pub(super) fn guard(unit: &str) -> NewFile {
+    let path = path(unit, GUARD_DROP_IN);
+    let text = format!("[Unit]\nAssertPathExists=!{path}\n");
+    NewFile::new(path, &text)
+}
+
+/// With a start timeout, systemd would kill a member that is still receiving a large database.
+pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
+    // 0 disables the timeout in every version; `infinity` needs systemd 229.
+    NewFile::new(
+        path(unit, JOIN_DROP_IN),
+        &format!("[Service]\nTimeoutStartSec=0\n{lines}"),
+    )
+}
+
+/// The files that make an etcd service join the cluster, with the drop-in last. Each setting is
+/// overridden where it is made, because etcd exits if it is both a flag and a variable.
+pub(super) fn join_files(
+    unit: &str,
+    service: &EtcdService,
+    new: &NewStart,
+) -> Result<Vec<NewFile>, UnitError> {
+    let mut files = Vec::new();
+    let mut words = Words {
+        entrypoint: Vec::new(),
+        command: service.arguments.clone(),
+        environment: service.environment.clone(),
+    };
+    if let Some((file, text)) = service
+        .config
+        .config_file
+        .as_ref()
+        .zip(service.config_text.as_ref())
+    {
+        let text = settings_text::edit(text, new).map_err(|_| {
+            UnitError::new(
+                format!("--config-file={file}"),
+                "cannot be edited line by line",
+            )
+        })?;
+        let copy = path(unit, JOIN_CONFIG);
+        if words
+            .command
+            .iter()
+            .any(|word| matches!(flag_of(word), Some(("config-file", _))))
+        {
+            // With a configuration file, etcd ignores all other flags.
+            words.command = vec![format!("--config-file={copy}")];
+        } else {
+            words.environment.push(format!("ETCD_CONFIG_FILE={copy}"));
+        }
+        files.push(NewFile {
+            path: copy,
+            text,
+            like: Some(file.clone()),
+        });
+    } else {
+        words
+            .change(new)
+            .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
+    }
+
+    // A later assignment wins, and etcd ignores an empty variable.
+    let gone = service
+        .environment
+        .iter()
+        .filter(|pair| !words.environment.contains(pair));
+    let mut variables: std::collections::BTreeMap<_, _> = gone
+        .filter_map(|pair| Some((pair.split_once('=')?.0, "")))
+        .collect();
+    for pair in &words.environment {
+        if let Some((name, value)) = pair.split_once('=')
+            && (variables.contains_key(name) || !service.environment.contains(pair))
+        {
+            variables.insert(name, value);
+        }
+    }
+    let mut lines = String::new();
+    if !variables.is_empty() {
+        let text: String = variables
+            .iter()
+            .map(|(name, value)| format!("{name}={}\n", quoted(value)))
+            .collect();
+        let file = path(unit, JOIN_ENVIRONMENT);
+        // `Environment=` would not do: the operator's environment files override it.
+        lines += &format!("EnvironmentFile={file}\n");
+        files.push(NewFile::new(file, &text));
+    }
+    if words.command != service.arguments {
+        let command = service
+            .launcher
+            .iter()
+            .chain([&service.binary])
+            .chain(&words.command);
+        let command: Vec<_> = command
+            .map(|word| quoted(word).replace('%', "%%").replace('$', "$$"))
+            .collect();
+        lines += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
+    }
+    files.push(join_drop_in(unit, &lines));
+    Ok(files)
+}
+
+fn quoted(text: &str) -> String {
+    format!(
+        "\"{}\"",
+        text.replace('\\', "\\\\")
+            .replace('"', "\\\"")
+            .replace('\n', "\\n")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_setting_is_overridden_where_it_is_made() {
+        let strings = |words: &[&str]| words.iter().map(ToString::to_string).collect();
+        let service = EtcdService {
+            launcher: strings(&["/bin/nice"]),
+            binary: "/etcd".to_owned(),
+            arguments: strings(&["--name=a \"5%\" $b", "--initial-cluster", "old"]),
+            environment: strings(&[
+                "ETCD_INITIAL_CLUSTER_STATE=existing",
+                "ETCD_INITIAL_CLUSTER_STATE=new",
+                "ETCD_DISCOVERY=d",
+                "SECRET=s",
+            ]),
+            working_directory: String::new(),
+            config: Default::default(),
+            config_text: None,
+        };
+        let new = NewStart {
+            initial_cluster: "a=b".to_owned(),
+            removed: vec!["discovery".to_owned()],
+        };
+        let files = join_files("etcd.service", &service, &new).unwrap();
+        let variables: Vec<_> = files[0].text.lines().skip(1).collect();
+        assert_eq!(
+            variables,
+            [
+                "ETCD_DISCOVERY=\"\"",
+                "ETCD_INITIAL_CLUSTER_STATE=\"existing\""
+            ]
+        );
+        assert_eq!(
+            files[1].text.lines().last().unwrap(),
+            r#"ExecStart="/bin/nice" "/etcd" "--name=a \"5%%\" $$b" "--initial-cluster" "a=b""#
+        );
+    }
+}

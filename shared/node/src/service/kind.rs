@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use cluster::etcd::Endpoint;
+use diagnosis::model::{Distribution, ProcessKind};
+use diagnosis::rules::member_health;
+
+use super::control::UnitControl;
+use super::service_type::ServiceManager;
+use crate::{MemberManager, NodeKind, NodeRequest};
+
+/// A member that a systemd unit runs, on a node reached with `--ssh` or `--via local`.
+pub struct SystemdService;
+
+#[async_trait(?Send)]
+impl NodeKind for SystemdService {
+    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+        manager(request).is_some()
+    }
+
+    async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
+        let manager =
+            manager(request).ok_or_else(|| ShownError::failed("the member has no systemd unit"))?;
+        Ok(Box::new(manager))
+    }
+}
+
+fn manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
+    let node = request.discovered_node()?;
+    let installation = node.installation?;
+    let is_container = request
+        .process
+        .is_some_and(|process| process.kind != ProcessKind::LocalProcess);
+    let rancher = match installation.distribution {
+        rancher @ Some(Distribution::Rke2 | Distribution::K3s) => rancher,
+        None | Some(Distribution::Kubespray | Distribution::Etcdadm) if !is_container => None,
+        _ => return None,
+    };
+    let (entry, seen) = request.entry().unzip();
+    let healthy_peers = request
+        .observation
+        .listed()
+        .filter(|(listed, _)| Some(*listed) != entry && !listed.is_learner)
+        .filter(|(_, seen)| member_health(request.observation, seen).is_healthy())
+        .flat_map(|(listed, _)| &listed.peer_urls)
+        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+    Some(ServiceManager {
+        control: UnitControl::new(node.machine.ok()?, installation.unit?),
+        rancher,
+        peer_urls: request.target.peer_urls.clone(),
+        healthy_peers: healthy_peers.collect(),
+        aside_dir: request.aside_dir.map(str::to_owned),
+        version: rancher.and(seen).and_then(|seen| seen.version()).into(),
+        planned: Default::default(),
+    })
+}

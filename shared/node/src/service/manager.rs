@@ -1,0 +1,330 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use async_trait::async_trait;
+use base::shell::{join, quote};
+use cluster::access::{file_tail, pod_logs};
+use cluster::systemd::GUARD_DROP_IN;
+use diagnosis::model::Distribution;
+use serde_json::json;
+
+use super::drop_ins::{self, NewFile};
+use super::rancher::{MANIFEST, kept_manifest};
+use super::service_type::{Program, Service, ServiceManager};
+use crate::transport::HelperRunner as _;
+use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
+use crate::words::is_new;
+use crate::{Leftover, LeftoverKind, MemberManager, NewStart, NodeError, NodeStep, Watch, data};
+
+#[async_trait(?Send)]
+impl MemberManager for ServiceManager {
+    fn place(&self) -> String {
+        self.control.runner.place.clone()
+    }
+
+    /// Nothing on the node is named after the run.
+    fn work_for(&mut self, _: &str) {}
+
+    async fn observe(&self) -> Result<NodeView, NodeError> {
+        self.view().await
+    }
+
+    /// Every observation is fresh.
+    fn look_afresh(&self) {}
+
+    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+        let (service, name) = (self.load().await?, &self.control.name);
+        // The unit of an RKE2 or k3s server can contain the token.
+        let text = match self.rancher {
+            Some(_) => None,
+            None => Some(self.control.run(&["systemctl", "cat", name]).await?),
+        };
+        let wal = quote(&service.places.wal());
+        let script = |test: String, problem: &str, commands: Vec<String>| {
+            let commands = [commands, self.start_commands()].concat().join("\n");
+            format!(
+                "#!/bin/sh\nset -e\n[ {test} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
+            )
+        };
+        let files = self.join_files(&service, new).await?;
+        let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
+        join_commands.extend(
+            self.manifest_command(&containers::docker::recreate::stamp(jiff::Timestamp::now())),
+        );
+        Ok(MemberDefinition {
+            name: name.clone(),
+            definition: json!({ "unit": text, "guarded": service.is_guarded() }),
+            rescue_before: script(
+                format!("-d {wal}"),
+                "The old data is not in place.",
+                Vec::new(),
+            ),
+            rescue_after: script(
+                format!("! -d {wal}"),
+                "The old data is still in place.",
+                join_commands,
+            ),
+            was_running: !service.unit.is_down() || self.etcd_process(&service).await?.is_some(),
+            ..MemberDefinition::default()
+        })
+    }
+
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        let places = self.places().await?;
+        if !self.control.exists(&places.data_dir).await? {
+            // Someone deleted it. etcd must be able to write to the one that holds our lock file.
+            let unit = self.control.unit().await?;
+            let user = Some(unit.get("User"))
+                .filter(|user| !user.is_empty())
+                .unwrap_or("root");
+            self.control
+                .run(&["install", "-d", "-m", "700", "-o", user, &places.data_dir])
+                .await?;
+        }
+        data::write_lock(&self.control.runner, &places, holder).await
+    }
+
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        data::write_record(&self.control.runner, &self.places().await?, record).await
+    }
+
+    /// A guard that is still there stays: a rollback has then left the unit without a member, and
+    /// its own settings could start a new cluster.
+    async fn release(&self) -> Result<(), NodeError> {
+        let (service, ()) = futures_util::try_join!(self.load(), self.control.runner.end_holder())?;
+        if service.is_set_to_join() && self.control.exists(&service.places.wal()).await? {
+            self.control.remove(&service.join_paths()).await?;
+        }
+        data::release(&self.control.runner, &service.places).await
+    }
+
+    async fn stop(&self) -> Result<(), NodeError> {
+        let service = self.load().await?;
+        self.control
+            .write(&[drop_ins::guard(&self.control.name)])
+            .await?;
+        self.control.remove(&service.join_paths()).await?;
+        self.control.run(&self.control.stop_command()).await?;
+        if self.rancher == Some(Distribution::Rke2) {
+            self.stop_pod(&service).await?;
+        }
+        data::hold(&self.control.runner, &service.places).await
+    }
+
+    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
+        let service = self.stopped().await?;
+        // First, so that the server is never without both its data and a peer to join.
+        if let Program::Rancher(server) = &service.program {
+            self.write_join_config(server).await?;
+        }
+        data::set_aside(&self.control.runner, &service.places, stamp).await
+    }
+
+    async fn copy_away(
+        &self,
+        stamp: &str,
+        watch: Watch<'_>,
+    ) -> Result<Vec<(String, String)>, NodeError> {
+        data::copy_away(
+            &self.control.runner,
+            &self.stopped().await?.places,
+            stamp,
+            watch,
+        )
+        .await
+    }
+
+    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
+        data::remove_copied(&self.control.runner, &self.stopped().await?.places, stamp).await
+    }
+
+    async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
+        let service = self.stopped().await?;
+        if let Program::Rancher(server) = &service.program {
+            self.move_manifest(server).await?;
+        }
+        self.control
+            .write(&self.join_files(&service, new).await?)
+            .await?;
+        self.control.reload().await?;
+        // The guard is lifted only after the settings have been read back.
+        let service = self.load().await?;
+        let would_join = match &service.program {
+            Program::Etcd(etcd) => is_new(&etcd.config.flags, new),
+            Program::Rancher(server) => matches!(self.join_config(server).await, Ok(None)),
+        };
+        if !would_join || !service.is_set_to_join() {
+            return Err(self.control.error("the settings for joining the cluster did not take effect, so the unit stays blocked"));
+        }
+        Ok(())
+    }
+
+    async fn start(&self, _: &MemberDefinition) -> Result<(), NodeError> {
+        self.control.runner.end_holder().await?;
+        self.control.remove(&[self.guard_path()]).await?;
+        self.control.start().await
+    }
+
+    async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        self.control.runner.end_holder().await?;
+        if saved.definition["guarded"] == true {
+            return Ok(());
+        }
+        self.control.remove(&[self.guard_path()]).await?;
+        if saved.was_running {
+            self.control.start().await?;
+        }
+        Ok(())
+    }
+
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        if self.rancher != Some(Distribution::Rke2) {
+            return self.control.journal(lines, None).await;
+        }
+        let (machine, mut all) = (self.control.machine(), Vec::new());
+        // The newest run may only just have begun.
+        for log in pod_logs(machine).await.iter().rev().take(2).rev() {
+            let tail = file_tail(machine, &log.path).await.unwrap_or_default();
+            // Each line begins with a time, a stream and a tag.
+            all.extend(
+                tail.lines
+                    .iter()
+                    .filter_map(|line| line.splitn(4, ' ').last())
+                    .map(str::to_owned),
+            );
+        }
+        Ok(all.split_off(all.len().saturating_sub(lines as usize)))
+    }
+
+    async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
+        let (service, runner) = (self.load().await?, &self.control.runner);
+        let leftover = |kind, what: &str, path: String| Leftover {
+            kind,
+            what: what.to_owned(),
+            name: path.clone(),
+            inner_path: path,
+        };
+        let mut found = data::copies(runner, &service.places).await?;
+        for path in data::look(runner, &service.places).await?.view.set_aside {
+            found.push(leftover(LeftoverKind::Data, "the data in", path));
+        }
+        if let Program::Rancher(server) = &service.program {
+            let names = runner
+                .machine
+                .list(&server.path("agent"))
+                .await
+                .unwrap_or_default();
+            for stamp in names
+                .iter()
+                .filter_map(|name| data::names::stamp_of(name, "etcd.yaml"))
+            {
+                found.push(leftover(
+                    LeftoverKind::Definition,
+                    "the manifest",
+                    kept_manifest(server, stamp),
+                ));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
+        data::remove_aside(&self.control.runner, &leftover.inner_path).await
+    }
+
+    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+        let name = self.control.name.as_str();
+        let mut commands = Vec::new();
+        match step {
+            NodeStep::Save => commands.extend(
+                self.rancher
+                    .is_none()
+                    .then(|| join(["systemctl", "cat", name])),
+            ),
+            NodeStep::Stop => {
+                commands = drop_ins::guard(name).commands();
+                commands.extend([
+                    "systemctl daemon-reload".to_owned(),
+                    join(self.control.stop_command()),
+                ]);
+                if self.rancher == Some(Distribution::Rke2) {
+                    commands.extend(
+                        self.planned.get().map(|service| {
+                            join(["fuser", "-k", "-TERM", &service.places.database()])
+                        }),
+                    );
+                }
+            }
+            NodeStep::SetAside { view, stamp } => {
+                commands = data::set_aside_by_hand(&view.data, stamp)
+            }
+            // The files can repeat secrets from the operator's, so they are not printed.
+            NodeStep::Recreate { .. } => {
+                let (shell, script) = (self.control.for_operator("sh"), crate::RESCUE_AFTER);
+                return vec![format!("{shell} <{script}  # in the journal of this run")];
+            }
+        }
+        commands
+            .iter()
+            .map(|command| self.control.for_operator(command))
+            .collect()
+    }
+}
+
+impl ServiceManager {
+    fn guard_path(&self) -> String {
+        drop_ins::path(&self.control.name, GUARD_DROP_IN)
+    }
+
+    /// The service, blocked and with only the operator's settings. It is stopped again if someone
+    /// removed the guard, or if an interrupted run had already prepared the join.
+    async fn stopped(&self) -> Result<Service, NodeError> {
+        let service = self.load().await?;
+        if service.is_guarded() && service.unit.is_down() && !service.is_set_to_join() {
+            return Ok(service);
+        }
+        self.stop().await?;
+        self.load().await
+    }
+
+    async fn join_files(
+        &self,
+        service: &Service,
+        new: &NewStart,
+    ) -> Result<Vec<NewFile>, NodeError> {
+        let name = &self.control.name;
+        let files = match &service.program {
+            Program::Etcd(etcd) => {
+                drop_ins::join_files(name, etcd, new).map_err(|error| self.not_understood(&error))
+            }
+            Program::Rancher(server) => {
+                let config = self.join_config(server).await;
+                config.map(|file| {
+                    file.into_iter()
+                        .chain([drop_ins::join_drop_in(name, "")])
+                        .collect()
+                })
+            }
+        };
+        files.map_err(|obstacle| self.refuse(obstacle))
+    }
+
+    fn manifest_command(&self, stamp: &str) -> Option<String> {
+        let Program::Rancher(server) = &self.planned.get()?.program else {
+            return None;
+        };
+        let (from, to) = (
+            quote(&server.path(MANIFEST)),
+            quote(&kept_manifest(server, stamp)),
+        );
+        (server.distribution == Distribution::Rke2)
+            .then(|| format!("[ ! -e {from} ] || mv {from} {to}"))
+    }
+
+    fn start_commands(&self) -> Vec<String> {
+        vec![
+            join(["rm", "-f", &self.guard_path()]),
+            "systemctl daemon-reload".to_owned(),
+            join(["systemctl", "start", "--no-block", &self.control.name]),
+        ]
+    }
+}

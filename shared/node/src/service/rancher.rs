@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What RKE2 and k3s need beyond a systemd unit.
+//!
+//! A server without etcd data joins the cluster that its `server` setting names. Without that
+//! setting it creates a new, empty cluster, and one that reaches itself through a load balancer
+//! never joins (k3s#9661).
+
+use std::time::{Duration, Instant};
+
+use cluster::etcd::Endpoint;
+use cluster::machine::Socket;
+use cluster::systemd::{RancherServer, Source};
+use diagnosis::model::{Distribution, RefusalId};
+use serde_json::json;
+
+use super::drop_ins::{JOIN_CONFIG, NewFile};
+use super::service_type::{Service, ServiceManager};
+use crate::view::Obstacle;
+use crate::{NodeError, data};
+
+/// Supplies a missing `server`. It stays, or the next loss of data would create a new cluster.
+pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
+const BLOCKS_RESET: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
+                            the cluster or restore a snapshot here, add `--server=` to that command.";
+pub(super) const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The kubelet's default grace period.
+const GRACE: Duration = Duration::from_secs(30);
+
+impl ServiceManager {
+    /// The file that the server needs in order to join a healthy peer. `None` if it already would.
+    pub(super) async fn join_config(
+        &self,
+        server: &RancherServer,
+    ) -> Result<Option<NewFile>, Obstacle> {
+        let obstacle = |problem: String, remedy: String| Obstacle {
+            refusal: RefusalId::JoinServer,
+            sentence: format!(
+                "{} could not rejoin the cluster: {problem}",
+                self.control.runner.place
+            ),
+            remedy,
+        };
+        let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
+        let mut text = String::new();
+        if !self
+            .is_healthy_peer(server.get("server").unwrap_or_default())
+            .await
+        {
+            let url = self.find_peer(server).await.ok_or_else(|| {
+                obstacle(
+                    format!("no healthy server accepts connections from it on port {}", server.join_port()),
+                    format!("Check that {} is running on the other servers, and that no firewall blocks that port.", self.control.name),
+                )
+            })?;
+            if let Some((_, source)) = server
+                .setting("server")
+                .filter(|(_, source)| **source > Source::File(temporary.clone()))
+            {
+                return Err(obstacle(
+                    format!("--server in {source} does not name another healthy server"),
+                    format!(
+                        "Change it to {url} or remove it, reload systemd, and try again. A load balancer is not accepted, because it can lead back to this node."
+                    ),
+                ));
+            }
+            text += &format!("server: {}\n", json!(url));
+        }
+        if server.get("token").is_none() {
+            let file = server
+                .get("token-file")
+                .map_or_else(|| server.path("server/token"), str::to_owned);
+            if !self
+                .control
+                .machine()
+                .metadata(&file)
+                .await
+                .is_ok_and(|file| file.size_bytes > 0)
+            {
+                return Err(obstacle(
+                    format!("no token is configured, and {file} is missing or empty"),
+                    "Copy server/token from the data directory of a healthy server to that path."
+                        .to_owned(),
+                ));
+            }
+            // A new file can replace an earlier one of ours that named the token file.
+            if server.get("token-file").is_none() || !text.is_empty() {
+                text += &format!("token-file: {}\n", json!(file));
+            }
+        }
+        Ok(
+            (!text.is_empty()).then(|| match needs_permanent_config(server) {
+                true => NewFile::new(permanent_path(server), &format!("# {BLOCKS_RESET}\n{text}")),
+                false => NewFile::new(temporary, &text),
+            }),
+        )
+    }
+
+    async fn find_peer(&self, server: &RancherServer) -> Option<String> {
+        for host in &self.healthy_peers {
+            let url = Endpoint {
+                tls: true,
+                host: host.clone(),
+                port: server.join_port(),
+            }
+            .to_string();
+            if self.is_healthy_peer(&url).await {
+                return Some(url);
+            }
+        }
+        None
+    }
+
+    /// Whether, seen from the node, the URL leads only to healthy members and accepts connections.
+    async fn is_healthy_peer(&self, url: &str) -> bool {
+        let Ok(Endpoint {
+            tls: true,
+            host,
+            port,
+        }) = Endpoint::parse(url, false)
+        else {
+            return false;
+        };
+        let is_peer = |address: &str| self.healthy_peers.iter().any(|peer| peer == address);
+        if !is_peer(&host) {
+            let resolved = self.control.run(&["getent", "ahosts", "--", &host]).await;
+            if !resolved.is_ok_and(|text| {
+                text.lines()
+                    .all(|line| line.split_whitespace().next().is_some_and(is_peer))
+            }) {
+                return false;
+            }
+        }
+        let connection = self.control.machine().connect(Socket::Tcp(&host, port));
+        matches!(
+            tokio::time::timeout(CONNECT_TIMEOUT, connection).await,
+            Ok(Ok(_))
+        )
+    }
+
+    pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {
+        let file = self
+            .join_config(server)
+            .await
+            .map_err(|obstacle| self.refuse(obstacle))?;
+        self.control.write(file.as_slice()).await
+    }
+
+    /// RKE2's etcd outlives the unit. The kubelet has stopped with the unit, so nothing restarts it.
+    pub(super) async fn stop_pod(&self, service: &Service) -> Result<(), NodeError> {
+        let began = Instant::now();
+        while let Some(process) = self.etcd_process(service).await? {
+            if began.elapsed() > 2 * GRACE {
+                return Err(self
+                    .control
+                    .error(format!("etcd (pid {}) does not exit", process.pid)));
+            }
+            let signal = if process.is_suspended || began.elapsed() > GRACE {
+                "KILL"
+            } else {
+                "TERM"
+            };
+            // This fails if it has just exited. The loop's condition decides.
+            let _ = self
+                .control
+                .run(&["sh", "-c", &format!("kill -{signal} {}", process.pid)])
+                .await;
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+        Ok(())
+    }
+
+    /// Otherwise the next kubelet would start the old pod before RKE2 has joined.
+    pub(super) async fn move_manifest(&self, server: &RancherServer) -> Result<(), NodeError> {
+        let manifest = server.path(MANIFEST);
+        if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
+            return Ok(());
+        }
+        let kept = kept_manifest(
+            server,
+            &containers::docker::recreate::stamp(jiff::Timestamp::now()),
+        );
+        self.control
+            .helper(&["rename", &manifest, &kept], None)
+            .await
+    }
+}
+
+fn permanent_path(server: &RancherServer) -> String {
+    format!("{}/{PERMANENT_CONFIG}", server.drop_in_directory)
+}
+
+/// Rancher leaves `server` out on the node on which it restores a snapshot, and that restore fails
+/// if another file sets it. Its nodes therefore get only the temporary file.
+fn needs_permanent_config(server: &RancherServer) -> bool {
+    !server.is_provisioned_by_rancher
+        && server.setting("server").is_none_or(|(value, source)| {
+            value.is_empty() && *source < Source::File(permanent_path(server))
+        })
+}
+
+/// What the plan says about the file that stays, if the node has it or will get it.
+pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
+    let path = permanent_path(server);
+    let source = server.setting("server").map(|(_, source)| source);
+    let has_it = source == Some(&Source::File(path.clone()));
+    (has_it || needs_permanent_config(server)).then(|| {
+        format!(
+            "This node gets its `server` setting from {path}, which stays after the replacement. \
+             Without it, the node would create a new, empty cluster if it lost its data. \
+             {BLOCKS_RESET}"
+        )
+    })
+}
+
+pub(super) fn kept_manifest(server: &RancherServer, stamp: &str) -> String {
+    data::names::aside(&server.path("agent/etcd.yaml"), stamp)
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::{Cell, OnceCell};
+
+use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
+use diagnosis::model::{Distribution, EtcdConfig, Refusal, RefusalId, Version};
+
+use super::control::UnitControl;
+use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};
+use crate::NodeError;
+use crate::data::{AsideDir, Places};
+use crate::transport::HelperRunner as _;
+use crate::view::Obstacle;
+
+/// systemd can give a service its own files here, such as credentials, and removes them when it stops.
+const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp/"];
+
+/// What a unit runs.
+#[derive(Clone)]
+pub(super) enum Program {
+    Etcd(EtcdService),
+    Rancher(RancherServer),
+}
+
+/// A unit and what its next start would do, read at one moment.
+#[derive(Clone)]
+pub(super) struct Service {
+    pub unit: Unit,
+    pub program: Program,
+    pub config: EtcdConfig,
+    pub places: Places,
+}
+
+impl Service {
+    pub(crate) fn is_guarded(&self) -> bool {
+        self.unit.has_drop_in(GUARD_DROP_IN)
+    }
+
+    pub(crate) fn is_set_to_join(&self) -> bool {
+        self.unit.has_drop_in(JOIN_DROP_IN)
+    }
+
+    /// The files that only the join needs, whether or not they exist.
+    pub fn join_paths(&self) -> Vec<String> {
+        let mut paths = drop_ins::join_paths(self.unit.name());
+        if let Program::Rancher(server) = &self.program {
+            paths.push(format!("{}/{JOIN_CONFIG}", server.drop_in_directory));
+        }
+        paths
+    }
+}
+
+pub(super) struct ServiceManager {
+    pub control: UnitControl,
+    /// RKE2 or k3s, if the unit runs one of them.
+    pub rancher: Option<Distribution>,
+    /// The target's.
+    pub peer_urls: Vec<String>,
+    /// The hosts of the other voters that were healthy when the command began.
+    pub healthy_peers: Vec<String>,
+    pub aside_dir: Option<String>,
+    pub version: Cell<Option<Version>>,
+    /// The service as it was first read.
+    pub planned: OnceCell<Service>,
+}
+
+impl ServiceManager {
+    /// Reads the unit and its files again.
+    pub(super) async fn load(&self) -> Result<Service, NodeError> {
+        let (machine, runner) = (self.control.machine(), &self.control.runner);
+        let unit = self.control.unit().await?;
+        let refuse = |error| self.refuse(self.not_understood(&error));
+        let (config, mut places, program) = if let Some(distribution) = self.rancher {
+            let server = RancherServer::load(machine, distribution, Some(&unit))
+                .await
+                .map_err(refuse)?;
+            let config = match server.etcd_config(machine).await {
+                Some(config) => config,
+                None => server.etcd_config_without_data(machine).await,
+            };
+            // The server renews its certificates when it starts, so they are not checked.
+            let places = Places {
+                data_dir: server.path("server/db"),
+                is_nested: true,
+                wal_dir: None,
+                certificates: Vec::new(),
+                tls_files: Vec::new(),
+                aside: None,
+            };
+            (config, places, Program::Rancher(server))
+        } else {
+            let etcd = EtcdService::load(machine, &unit).await.map_err(refuse)?;
+            (
+                etcd.config.clone(),
+                Places::of(&etcd.config, &etcd.working_directory),
+                Program::Etcd(etcd),
+            )
+        };
+        if !places.data_dir.starts_with('/') {
+            return Err(refuse(UnitError::new(
+                "data-dir",
+                "is not an absolute path",
+            )));
+        }
+        places
+            .tls_files
+            .retain(|path| !PRIVATE_DIRECTORIES.iter().any(|d| path.starts_with(d)));
+        places.move_data_dir(runner.real_path(&places.data_dir).await?);
+        if let Some(directory) = &self.aside_dir {
+            let path = runner.real_path(directory).await?;
+            places.aside = Some(AsideDir {
+                on_node: path.clone(),
+                path,
+                origin: places.data_dir.clone(),
+            });
+        }
+        let service = Service {
+            unit,
+            program,
+            config,
+            places,
+        };
+        if self
+            .planned
+            .get_or_init(|| service.clone())
+            .places
+            .to_set_aside()
+            != service.places.to_set_aside()
+        {
+            return Err(refuse(UnitError::new(
+                "data-dir or wal-dir",
+                "has changed since the plan was made",
+            )));
+        }
+        Ok(service)
+    }
+
+    /// Where the member's data is. [`Self::load`] ensures that this does not change.
+    pub(super) async fn places(&self) -> Result<Places, NodeError> {
+        match self.planned.get() {
+            Some(service) => Ok(service.places.clone()),
+            None => Ok(self.load().await?.places),
+        }
+    }
+
+    pub(super) fn not_understood(&self, error: &UnitError) -> Obstacle {
+        Obstacle {
+            refusal: RefusalId::UnitNotUnderstood,
+            sentence: format!(
+                "{} cannot be replaced safely: {error}",
+                self.control.runner.place
+            ),
+            remedy: format!(
+                "On the node, correct or remove that setting and reload systemd. Then try again.\n  \
+                 $ systemctl cat {}\n  $ systemctl daemon-reload",
+                base::shell::quote(&self.control.name)
+            ),
+        }
+    }
+
+    pub(super) fn refuse(&self, obstacle: Obstacle) -> NodeError {
+        match self.control.machine().check_connection() {
+            Err(lost) => NodeError::of_machine(lost),
+            Ok(()) => NodeError::Refused(Box::new(Refusal::new(
+                obstacle.refusal,
+                obstacle.sentence,
+                obstacle.remedy,
+            ))),
+        }
+    }
+}

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a service and its data look like now.
+
+use base::shell::join;
+use cluster::access::{RunningServer, running_servers};
+use cluster::systemd::UnitError;
+use diagnosis::model::{Distribution, Version};
+use jiff::Timestamp;
+
+use super::rancher::permanent_config_note;
+use super::service_type::{Program, Service, ServiceManager};
+use super::{checks, drop_ins};
+use crate::runtime::{restarted_lately, runtime, runtime_text};
+use crate::transport::HelperRunner as _;
+use crate::view::{NodeTerms, NodeView, RuntimeState};
+use crate::words::forbidden;
+use crate::{MemberManager as _, NodeError, data, fatal_line};
+
+/// Enough for a start and a long stack trace.
+const LOG_LINES: u32 = 1000;
+
+impl ServiceManager {
+    pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
+        let (service, runner) = (self.load().await?, &self.control.runner);
+        let (seen, is_held, etcd, etcd_version) = futures_util::try_join!(
+            data::look(runner, &service.places),
+            runner.holder_runs(),
+            self.etcd_process(&service),
+            async { Ok(self.etcd_version(&service).await) },
+        )?;
+        let (process, now) = (service.unit.process(""), Timestamp::now());
+        let is_pod = self.rancher == Some(Distribution::Rke2);
+        let mut view = NodeView {
+            place: self.place(),
+            words: self.words(),
+            runtime: match &etcd {
+                Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
+                Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
+                None if is_pod && !service.unit.is_down() && !service.is_set_to_join() => {
+                    RuntimeState::CrashLooping
+                }
+                _ => runtime(&process, now),
+            },
+            runtime_text: runtime_text(&process),
+            restarts_by_itself: !service.is_guarded(),
+            settings: service.config.clone(),
+            etcd_version,
+            data: seen.view,
+            last_words: None,
+            lock: seen.lock,
+            obstacles: seen.obstacles,
+            kept: None,
+            has_current: true,
+            restart_policy: String::new(),
+            forbidden: Vec::new(),
+            record: seen.record,
+            joins_itself: self.rancher.is_some(),
+            notes: Vec::new(),
+        };
+        view.data.paths_on_node = service.places.to_set_aside();
+        view.data.locked_by_us = is_held;
+        let has_failed =
+            service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
+        if (has_failed && !service.is_guarded()) || restarted_lately(&process, now) {
+            view.last_words = self.last_words().await;
+        }
+
+        // `config-file` is still a flag if the file that the process was started with is gone.
+        let running = etcd
+            .map(|etcd| etcd.config)
+            .filter(|config| config.get("config-file").is_none());
+        let mut problems = Vec::from_iter(checks::check(&service, running.as_ref()).err());
+        let advertised = service.config.urls("initial-advertise-peer-urls");
+        if self.rancher.is_none() && !self.peer_urls.iter().all(|url| advertised.contains(url)) {
+            problems.push(UnitError::new(
+                "initial-advertise-peer-urls",
+                format!("is not {}", self.peer_urls.join(",")),
+            ));
+        }
+        // During a replacement, the pending change can be a drop-in that an interrupted run wrote.
+        if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
+            problems.push(UnitError::new(
+                "NeedDaemonReload=yes",
+                "means that its files have changed since systemd loaded them",
+            ));
+        }
+        view.obstacles
+            .extend(problems.iter().map(|problem| self.not_understood(problem)));
+
+        let Program::Rancher(server) = &service.program else {
+            view.forbidden = forbidden(&service.config);
+            return Ok(view);
+        };
+        view.notes.push(format!(
+            "Replacing a member on {} is experimental. It was tested against stand-ins only.",
+            server.distribution.name()
+        ));
+        view.notes.extend(permanent_config_note(server));
+        // The generated configuration describes the previous start, not the next one.
+        view.settings.flags.remove("initial-cluster-state");
+        if service.is_set_to_join() {
+            view.settings
+                .flags
+                .insert("initial-cluster-state".to_owned(), "existing".to_owned());
+            // The server recreates the directory long before etcd writes to it.
+            view.data.member_present &= self.control.exists(&service.places.wal()).await?;
+        } else {
+            view.obstacles.extend(self.join_config(server).await.err());
+        }
+        Ok(view)
+    }
+
+    /// Why it ended. During the join, what the old member logged does not count.
+    async fn last_words(&self) -> Option<String> {
+        let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
+        let lines = match self.control.machine().metadata(&drop_in).await {
+            Ok(file) => self
+                .control
+                .journal(LOG_LINES, Some(file.modified()))
+                .await
+                .ok()?,
+            Err(_) => self.log(LOG_LINES).await.ok()?,
+        };
+        // RKE2 and k3s log their own errors in another format, and can quote a malformed token.
+        let is_fatal = |line: &&String| line.contains("level=fatal") && !line.contains("token");
+        fatal_line(lines.iter().map(String::as_str))
+            .or_else(|| lines.iter().rfind(is_fatal).cloned())
+    }
+
+    /// The unit's etcd process. k3s has none, because it embeds etcd.
+    pub(super) async fn etcd_process(
+        &self,
+        service: &Service,
+    ) -> Result<Option<RunningServer>, NodeError> {
+        let servers = running_servers(self.control.machine())
+            .await
+            .map_err(NodeError::of_machine)?;
+        Ok(servers.into_iter().find(|process| match &service.program {
+            Program::Etcd(_) => {
+                process.unit.as_deref() == service.unit.name().strip_suffix(".service")
+            }
+            Program::Rancher(server) => {
+                process.config.config_file == Some(server.path("server/db/etcd/config"))
+            }
+        }))
+    }
+
+    async fn etcd_version(&self, service: &Service) -> Option<Version> {
+        if self.version.get().is_none() {
+            let lines = match &service.program {
+                Program::Etcd(etcd) => vec![
+                    self.control
+                        .run(&["env", "-i", &etcd.binary, "--version"])
+                        .await
+                        .ok()?,
+                ],
+                Program::Rancher(_) => self.log(10 * LOG_LINES).await.ok()?,
+            };
+            self.version.set(data::logged_version(&lines));
+        }
+        self.version.get()
+    }
+
+    fn words(&self) -> NodeTerms {
+        let unit = self.control.name.as_str();
+        let recreate = match self.rancher {
+            Some(distribution) => format!(
+                "Make sure that `server` names a healthy peer, and start {unit}. {} then adds itself as a learner under a new name.",
+                distribution.name()
+            ),
+            None => format!(
+                "Start {unit} with a temporary drop-in in {} that makes it join the existing cluster and lifts its start timeout. Your own files are not changed.",
+                drop_ins::path(unit, "")
+            ),
+        };
+        NodeTerms {
+            process: "service".to_owned(),
+            change_image: format!("install that version for {unit}"),
+            unfreeze: match self.rancher {
+                Some(Distribution::Rke2) => "kill -CONT ETCD_PID".to_owned(),
+                _ => join(["systemctl", "kill", "--signal=CONT", unit]),
+            },
+            missing: "run the installer for that node again".to_owned(),
+            certificates: "Issue a new certificate with the tool that installed etcd, and restart the service.".to_owned(),
+            not_started: format!("read its log on the node with `{}`", join(["journalctl", "--unit", unit])),
+            recreate: Some(recreate),
+        }
+    }
+}

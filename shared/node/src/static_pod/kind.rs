@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use cluster::access::kubernetes_selection;
+use cluster::etcd::Endpoint;
+use cluster::kubernetes::KubeTarget;
+use cluster::kubernetes::helper_pod::{patiently, remove_ended};
+use diagnosis::model::{
+    AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
+};
+use diagnosis::rules::Commands;
+use k8s_openapi::api::core::v1::{Node, NodeStatus};
+use kube::Api;
+
+use super::machine_watch::MachinePod;
+use super::manifest::Manifest;
+use super::names;
+use super::node::StaticPodNode;
+use super::pod_watch::MirrorPod;
+use crate::transport::MachineRunner;
+use crate::transport::pod::{self, PodRunner};
+use crate::{MemberManager, NodeError, NodeKind, NodeRequest};
+use base::retry::Retry;
+
+/// The namespace of kubeadm's static pods.
+const NAMESPACE: &str = "kube-system";
+/// How long a kubelet that has just been started may say that its node is not ready yet.
+const JUST_STARTED_SECONDS: u32 = 15;
+
+/// Members in static pods that kubeadm made.
+pub struct StaticPod;
+
+#[async_trait(?Send)]
+impl NodeKind for StaticPod {
+    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+        if on_machine(request).is_some() {
+            return true;
+        }
+        // A user who chose ssh has not agreed to a privileged pod.
+        if request.observation.access.via == Via::Ssh {
+            return false;
+        }
+        let kubernetes = request.observation.kubernetes.as_ref();
+        let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
+        place.is_some_and(|place| {
+            place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+        }) && request
+            .process
+            .is_none_or(|process| process.is_kubelet_managed())
+            && node_of(request).is_some()
+    }
+
+    async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
+        if let Some(node) = on_machine(request) {
+            return Ok(Box::new(node));
+        }
+        let node =
+            node_of(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
+        let target = KubeTarget::load(&kubernetes_selection(request.settings)).await?;
+        let seen = request.observation.kubernetes.as_ref();
+        if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
+            // Two sites may have all names and addresses in common.
+            return Err(ShownError::failed(format!(
+                    "the members were checked through {}, and the kubeconfig leads to {} now",
+                    seen.server, target.server
+                ))
+                .hinted("someone has changed its current context: name the one that you mean with `--context`"));
+        }
+        let opened = open(request, node, Arc::new(target)).await?;
+        Ok(Box::new(opened) as Box<dyn MemberManager>)
+    }
+}
+
+/// The target's static pod, if its node is this machine or was reached over ssh.
+fn on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
+    let node = request.discovered_node()?;
+    let (machine, installation) = (node.machine.ok()?, node.installation?);
+    let is_plain_container = request.process.is_some_and(|process| {
+        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+    });
+    let own_urls = installation.config.get("initial-advertise-peer-urls")?;
+    let urls = &request.target.peer_urls;
+    let is_target = urls.is_empty()
+        || own_urls
+            .split(',')
+            .any(|own| urls.iter().any(|url| url == own.trim()));
+    if installation.distribution != Some(Distribution::Kubeadm) || is_plain_container || !is_target
+    {
+        return None;
+    }
+    let member = installation
+        .config
+        .get("name")
+        .unwrap_or_default()
+        .to_owned();
+    let name = format!("{member} ({})", machine.name());
+    let runner = Box::new(MachineRunner {
+        place: format!("static pod \"etcd\" on node {name}"),
+        machine: Arc::clone(&machine),
+    });
+    let watch = Box::new(MachinePod { machine, member });
+    Some(StaticPodNode::new(&name, runner, watch, request.aside_dir))
+}
+
+/// The Node object of the target: by what its pod says, by its name, or by its peer address; the
+/// pod and the member's entry may both be gone.
+fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
+    let nodes = &request.observation.kubernetes.as_ref()?.nodes;
+    let by_name = |name: &str| nodes.iter().find(|node| node.name == name);
+    let of_process = request.process.and_then(|process| process.node.as_deref());
+    if let Some(node) = of_process.and_then(by_name) {
+        return Some(node);
+    }
+    let hosts: Vec<String> = request
+        .target
+        .peer_urls
+        .iter()
+        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
+        .collect();
+    nodes
+        .iter()
+        .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
+        .or_else(|| by_name(request.named))
+}
+
+/// A helper pod is a write, which etcd refuses while anybody's NOSPACE alarm stands.
+fn no_writes(request: &NodeRequest<'_>) -> Option<Refusal> {
+    let members = request.observation.members.iter();
+    let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
+    alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
+    let refusal = Refusal::new(
+        RefusalId::Nospace,
+        "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
+        "compact, defragment and disarm first, as etcd-health says, or work on the node itself with `--via local`",
+    );
+    Some(refusal.with([Commands(request.observation).health_command()]))
+}
+
+/// The node's status, where it is ready. A kubelet that has just been started says for some seconds that it is
+/// not; one that is silent is nothing to wait for.
+async fn ready_node(
+    request: &NodeRequest<'_>,
+    node: &NodeObservation,
+    target: &Arc<KubeTarget>,
+) -> Result<NodeStatus, ShownError> {
+    let nodes: Api<Node> = Api::all(target.client.clone());
+    let mut retry = Retry::for_seconds(JUST_STARTED_SECONDS);
+    loop {
+        let object = patiently(target, "the node", || nodes.get(&node.name)).await?;
+        let status = object.status.unwrap_or_default();
+        let mut conditions = status.conditions.iter().flatten();
+        let ready = conditions.find(|condition| condition.type_ == "Ready");
+        let word = ready.map_or("Unknown", |condition| &condition.status);
+        if word == "True" {
+            return Ok(status);
+        }
+        if word == "Unknown" || !retry.again() {
+            let why = ready.and_then(|condition| condition.message.clone());
+            let refusal = not_ready(&node.name, &why.unwrap_or_default(), request.removal());
+            return Err(NodeError::Refused(Box::new(refusal)).shown());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn open(
+    request: &NodeRequest<'_>,
+    node: &NodeObservation,
+    target: Arc<KubeTarget>,
+) -> Result<StaticPodNode, ShownError> {
+    if let Some(refusal) = no_writes(request) {
+        return Err(NodeError::Refused(Box::new(refusal)).shown());
+    }
+    let status = ready_node(request, node, &target).await?;
+    let architecture = status.node_info.map(|info| info.architecture);
+    let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
+    let program = request
+        .settings
+        .helper
+        .program(&architecture)
+        .map_err(|why| {
+            ShownError::refused(why)
+                .hinted("pass a helper for that architecture with `--helper-binary FILE`")
+        })?;
+    // What killed runs have left; the next run tries again where this one may not.
+    let _ = remove_ended(&target, NAMESPACE).await;
+    let seen = request.observation.kubernetes.as_ref();
+    let watch = MirrorPod {
+        namespace: NAMESPACE.to_owned(),
+        name: format!("etcd-{}", node.name),
+        node: node.clone(),
+        nodes: seen.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
+        obstacle: OnceCell::new(),
+        run: RefCell::new(request.run.to_owned()),
+        target: Arc::clone(&target),
+    };
+    let mirror = watch.get().await?;
+    let mirror = mirror.and_then(|pod| Manifest::of(pod, String::new()));
+    let settings = request.settings;
+    let others = request.observation.members.iter();
+    let image = settings
+        .helper_image
+        .clone()
+        .or_else(|| mirror.as_ref()?.image().map(str::to_owned))
+        .or_else(|| request.process?.image.clone())
+        // Its pod is gone: the other control-plane nodes run the same.
+        .or_else(|| {
+            others
+                .filter_map(|m| m.process.as_ref()?.image.clone())
+                .next()
+        })
+        .ok_or_else(|| {
+            ShownError::usage("no image is known to be present on that node").hinted(
+                "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
+            )
+        })?;
+    let mut folders = BTreeSet::from([names::FOLDER.to_owned()]);
+    if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
+        pod::add(&mut folders, &on_node.folders);
+    }
+    let aside_dir: Vec<String> = request.aside_dir.map(str::to_owned).into_iter().collect();
+    pod::add(&mut folders, &aside_dir);
+    let runner = PodRunner {
+        place: format!("static pod \"etcd\" on node {}", node.name),
+        node: node.name.clone(),
+        run: request.run.to_owned(),
+        image,
+        may_pull: settings.helper_image.is_some(),
+        program,
+        own_directories: vec![names::KEPT.to_owned()],
+        files: vec![names::KUBELET.to_owned()],
+        created: jiff::Timestamp::now(),
+        folders: RefCell::new(folders),
+        target,
+    };
+    Ok(StaticPodNode::new(
+        &node.name,
+        Box::new(runner),
+        Box::new(watch),
+        request.aside_dir,
+    ))
+}
+
+fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
+    let why = match why.trim_end_matches('.') {
+        "" => String::new(),
+        why => format!(" ({why})"),
+    };
+    let gone = removal.map(|removal| format!(
+"\nIf the machine is permanently lost, run these commands and join a new control-plane node:\n  \
+             {removal}\n  kubectl delete node {node}"));
+    Refusal::new(
+        RefusalId::NodeNotReady,
+        format!("node {node} is NotReady{why}, so no helper pod can run there"),
+        format!(
+            "Since kubeadm 1.33, a node becomes NotReady when its etcd member fails. Add `--ssh \
+             USER@{{address}}`, or run this command on the node with `--via local`. The kubelet must be \
+             running; check that on the node:\n  systemctl status kubelet{}",
+            gone.unwrap_or_default()
+        ),
+    )
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use cluster::kubernetes::EtcdPod;
+use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
+use jiff::Timestamp;
+
+use super::changed::changed;
+use super::manifest::Manifest;
+use super::names;
+use super::node::StaticPodNode;
+use super::seen::Manifests;
+use crate::data::{self, Seen};
+use crate::fatal_line::{fatal_line, last_words};
+use crate::runtime::{restarted_lately, runtime, runtime_text};
+use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
+use crate::words::forbidden;
+use crate::{NewStart, NodeError};
+
+/// Lines that hold the end of the run before the one that began a moment ago.
+const TWO_RUNS_LINES: u32 = 1000;
+
+/// Lines of the log that are looked through for last words.
+const LOG_LINES: u32 = 60;
+
+/// Looking; nothing is changed but a probe file that comes and goes.
+impl StaticPodNode {
+    pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
+        let manifests = self.manifests().await?;
+        let pod = self.watch.look().await?;
+        let (runtime, runtime_text) = state(&manifests, pod.as_ref());
+        let mut view = NodeView {
+            place: self.name(),
+            words: words(),
+            runtime,
+            runtime_text,
+            restarts_by_itself: !manifests.of_kubelet.is_empty(),
+            settings: EtcdConfig::default(),
+            etcd_version: None,
+            data: DataView::default(),
+            last_words: None,
+            lock: None,
+            obstacles: manifests.obstacles.clone(),
+            // One that an earlier replacement left may be years old: no ground for a start.
+            kept: None,
+            has_current: manifests.current().is_some(),
+            restart_policy: String::new(),
+            forbidden: Vec::new(),
+            record: None,
+            joins_itself: false,
+            notes: Vec::new(),
+        };
+        if self.cache.borrow().restarts_kubelet == Some(true) {
+            view.notes.push(
+                "Stopping the member also restarts the kubelet and the API server on its node."
+                    .to_owned(),
+            );
+        }
+        view.obstacles
+            .extend(self.watch.obstacle(&manifests.api_servers).await);
+        let Some(template) = manifests.current().or(manifests.last_kept.as_ref()) else {
+            return Ok(view);
+        };
+        self.note_planned(&template.text);
+        view.settings = template.config().clone();
+        view.forbidden = forbidden(template.config());
+        view.obstacles.extend(unchangeable(template, &view.place));
+        match template.on_node() {
+            Ok(on_node) => {
+                let on_node = self.bring(on_node).await?;
+                let seen = self.data(&on_node.places).await?;
+                view.data = seen.view;
+                view.data.paths_on_node = on_node.places.to_set_aside();
+                view.lock = seen.lock;
+                view.record = seen.record;
+                view.obstacles.extend(seen.obstacles);
+                view.data.locked_by_us = manifests.is_held;
+            }
+            Err(error) => view.obstacles.push(Obstacle {
+                refusal: RefusalId::DataMountPoint,
+                sentence: format!("{}: {error}", view.place),
+                remedy: "move it to a hostPath volume first".to_owned(),
+            }),
+        }
+        view.etcd_version = self.version(template).await;
+        if matches!(
+            view.runtime,
+            RuntimeState::CrashLooping | RuntimeState::Stopped
+        ) && pod.is_some()
+            && let Ok(lines) = self
+                .watch
+                .log(match view.runtime {
+                    // The stack of a fault in a memory map is long.
+                    RuntimeState::CrashLooping => TWO_RUNS_LINES,
+                    _ => LOG_LINES,
+                })
+                .await
+        {
+            view.last_words = last_words(lines.iter().map(String::as_str));
+        } else if let Some(pod) = &pod
+            && restarted_lately(&pod.process, Timestamp::now())
+            && let Ok(lines) = self.watch.log(TWO_RUNS_LINES).await
+        {
+            view.last_words = fatal_line(lines.iter().map(String::as_str));
+        }
+        Ok(view)
+    }
+
+    pub(super) async fn data(&self, places: &data::Places) -> Result<Seen, NodeError> {
+        if let Some(seen) = &self.cache.borrow().data {
+            return Ok(seen.clone());
+        }
+        let seen = data::look(self.runner.as_ref(), places).await?;
+        self.cache.borrow_mut().data = Some(seen.clone());
+        Ok(seen)
+    }
+
+    /// What the plan is made from: the first look's.
+    fn note_planned(&self, text: &str) {
+        let mut cache = self.cache.borrow_mut();
+        cache.planned.get_or_insert_with(|| text.to_owned());
+    }
+
+    async fn version(&self, template: &Manifest) -> Option<Version> {
+        if let Some(known) = self.cache.borrow().version {
+            return known;
+        }
+        // The helper may run in another image, which would tell its own.
+        let helpers = self.runner.image();
+        let is_own = helpers.is_none_or(|image| template.image() == Some(image));
+        let told = if is_own {
+            data::etcd_version(self.runner.as_ref(), &template.program()).await
+        } else {
+            None
+        };
+        let logged = match told {
+            Some(_) => told,
+            None => data::logged_version(&self.watch.version_lines().await),
+        };
+        // Its first lines may have been rotated away.
+        let version = logged.or_else(|| data::tagged_version(template.image()?));
+        // A pod that was made a moment ago may not have said it yet.
+        self.cache.borrow_mut().version = version.map(Some);
+        version
+    }
+}
+
+/// What it does, by the manifests and by the pod that is seen.
+fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
+    let is_wanted = !manifests.of_kubelet.is_empty();
+    match pod.map(|pod| &pod.process) {
+        Some(process) if is_wanted => (runtime(process, Timestamp::now()), runtime_text(process)),
+        // Its end is a matter of seconds, unless the kubelet does not look.
+        Some(process) if process.state == ProcessState::Running => (
+            RuntimeState::Running,
+            format!("{}, without a manifest", process.state_text),
+        ),
+        _ if is_wanted => (
+            RuntimeState::Stopped,
+            "the kubelet has not created a pod from its manifest".to_owned(),
+        ),
+        _ if manifests.current().is_some() => (
+            RuntimeState::Stopped,
+            format!("its manifest is kept in {}", names::KEPT),
+        ),
+        _ => (
+            RuntimeState::Absent,
+            format!("there is no manifest of etcd in {}", names::FOLDER),
+        ),
+    }
+}
+
+/// Why its settings cannot be changed.
+fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
+    let (sentence, remedy) = if let Some(file) = &manifest.config().config_file {
+        (
+            format!("{place} takes its settings from the config file \"{file}\""),
+            "move `initial-cluster` and `initial-cluster-state` into flags: this version of the tool \
+             changes flags and environment only",
+        )
+    } else {
+        let error = changed(manifest, &NewStart::default()).err()?;
+        (
+            format!("{place}: {error}"),
+            "write etcd's flags as separate arguments in its manifest first",
+        )
+    };
+    Some(Obstacle {
+        refusal: RefusalId::ConfigFile,
+        sentence,
+        remedy: remedy.to_owned(),
+    })
+}
+
+fn words() -> NodeTerms {
+    NodeTerms {
+        process: "static pod".to_owned(),
+        recreate: None,
+        change_image: format!("edit `image` in {}", names::of_kubelet(names::FILE)),
+        unfreeze: "kill -CONT its process, or unpause its container, on the node".to_owned(),
+        missing: format!(
+            "restore its manifest as {}, or run `kubeadm reset` and \
+             `kubeadm join --control-plane`",
+            names::of_kubelet(names::FILE)
+        ),
+        // `kubeadm certs renew` copies the names of the old one, and `init phase certs` leaves what is
+        // there (kubernetes cmd/kubeadm/app/phases/certs).
+        certificates: "If the certificates have only expired, renew them on the node:\n  \
+                kubeadm certs renew etcd-server\n  kubeadm certs renew etcd-peer\n\
+                If their names are wrong, move server.* and peer.* out of /etc/kubernetes/pki/etcd and \
+                issue new ones. If the member does not use the address of the default route, add \
+                `--config FILE` and set `localAPIEndpoint.advertiseAddress` there.\n  \
+                kubeadm init phase certs etcd-server\n  kubeadm init phase certs etcd-peer"
+            .to_owned(),
+        // A kubelet from 1.22 on holds a new static pod back until the old one has ended for it, which it
+        // does not look after before it has heard from its API server (kubernetes#116880).
+        not_started: "check that the node's kubelet is running; if it is waiting for its API server, run `systemctl restart kubelet`"
+            .to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_are_no_flags_of_the_manifest_are_not_changed() {
+        let of = |command: &str| {
+            let text = format!(
+                "kind: Pod\nmetadata: {{name: etcd}}\nspec:\n  containers:\n  - name: etcd\n    \
+                 command: {command}\n"
+            );
+            let obstacle = unchangeable(&Manifest::parse(&text).unwrap(), "it");
+            obstacle.map(|obstacle| (obstacle.refusal, obstacle.sentence))
+        };
+        assert_eq!(of("[etcd, --name=a]"), None);
+        let (id, sentence) = of("[etcd, --config-file=/etc/etcd.yml]").unwrap();
+        assert_eq!(id, RefusalId::ConfigFile);
+        assert!(sentence.contains("\"/etc/etcd.yml\""), "{sentence}");
+        let (id, sentence) = of("[sh, -c, exec etcd --name=a]").unwrap();
+        assert_eq!(id, RefusalId::ConfigFile);
+        assert!(sentence.contains("a shell command"), "{sentence}");
+    }
+}

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::access::{PodLog, file_tail, pod_logs, running_servers};
+use cluster::cri;
+use cluster::kubernetes::EtcdPod;
+use cluster::machine::Machine;
+use containers::docker::ListFilter;
+use diagnosis::model::{ProcessState, RefusalId};
+
+use super::control_plane::{ControlPlane, labels};
+use super::manifest::Manifest;
+use super::names;
+use super::own_api_server::ApiServers;
+use super::pod_watch::PodWatch;
+use crate::NodeError;
+use crate::view::Obstacle;
+
+const DOCKER_TIMEOUT: Duration = Duration::from_secs(5);
+/// etcd logs its version within this many bytes of its start.
+const LOG_HEAD_BYTES: u64 = 64 << 10;
+
+/// Watches the pod through the node's own processes, files and logs.
+pub struct MachinePod {
+    pub machine: Arc<dyn Machine>,
+    /// kubeadm names the member, and its pod, after the node.
+    pub member: String,
+}
+
+impl MachinePod {
+    fn control_plane<'a>(&'a self, servers: &'a ApiServers) -> ControlPlane<'a> {
+        ControlPlane {
+            machine: &self.machine,
+            node: &self.member,
+            servers,
+        }
+    }
+
+    async fn manifest(&self, path: &str) -> Option<Manifest> {
+        Manifest::parse(&self.machine.read_text(path).await.ok()?)
+    }
+
+    /// Oldest first. Logs older than the manifest belong to an earlier pod.
+    async fn logs(&self) -> Vec<PodLog> {
+        let mut logs = pod_logs(self.machine.as_ref()).await;
+        if let Ok(manifest) = self.machine.metadata(&names::of_kubelet(names::FILE)).await {
+            logs.retain(|log| log.modified >= manifest.changed());
+        }
+        logs
+    }
+
+    async fn is_running(&self) -> Result<bool, NodeError> {
+        let servers = running_servers(self.machine.as_ref())
+            .await
+            .map_err(NodeError::of_machine)?;
+        let mut names = servers
+            .iter()
+            .filter_map(|server| server.config.get("name"));
+        Ok(names.any(|name| name == self.member) || self.has_running_container().await)
+    }
+
+    /// If no runtime answers, the process list and the database lock decide.
+    async fn has_running_container(&self) -> bool {
+        let pod = format!("etcd-{}", self.member);
+        let labels = labels(&pod, "etcd");
+        for socket in cri::SOCKETS {
+            if cri::runs(self.machine.as_ref(), socket, &labels).await == Some(true) {
+                return true;
+            }
+        }
+        let Some(engine) = self.machine.docker_engine().await else {
+            return false;
+        };
+        let label = |(name, value)| ("label".to_owned(), format!("{name}={value}"));
+        let filter = ListFilter {
+            all: false,
+            filters: labels.map(label).to_vec(),
+        };
+        let engine = engine.with_deadline(DOCKER_TIMEOUT);
+        let listed = engine.list_containers(&filter).await;
+        listed.is_ok_and(|containers| !containers.is_empty())
+    }
+
+    async fn has_kubelet(&self) -> std::io::Result<bool> {
+        for pid in self.machine.process_ids(&["kubelet", "hyperkube"]).await? {
+            let command = self.machine.process_strings(pid, "cmdline").await;
+            if command.iter().take(2).any(|word| word.ends_with("kubelet")) {
+                return Ok(true);
+            }
+        }
+        self.machine.check_connection().map(|()| false)
+    }
+}
+
+#[async_trait(?Send)]
+impl PodWatch for MachinePod {
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+        let is_running = self.is_running().await?;
+        let path = names::of_kubelet(names::FILE);
+        let (mut manifest, logs) = tokio::join!(self.manifest(&path), self.logs());
+        if manifest.is_none() && is_running {
+            manifest = self.manifest(&names::stopped()).await;
+        }
+        self.machine
+            .check_connection()
+            .map_err(NodeError::of_machine)?;
+        let Some(manifest) = manifest else {
+            return Ok(None);
+        };
+        let mut pod = manifest.etcd().clone();
+        let process = &mut pod.process;
+        process.restart_count = logs.last().map(|log| log.restarts);
+        let last_finished = logs.iter().rev().nth(usize::from(is_running));
+        process.finished_at = last_finished.map(|log| log.modified);
+        (process.state, process.state_text) = if is_running {
+            (ProcessState::Running, "running".to_owned())
+        } else if process.restart_count.unwrap_or(0) > 0 {
+            (ProcessState::Restarting, "restarting".to_owned())
+        } else {
+            (ProcessState::Exited, "not running".to_owned())
+        };
+        Ok(Some(pod))
+    }
+
+    /// The kubelet needs no API server to run a static pod.
+    async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
+        (!self.has_kubelet().await.ok()?).then(|| Obstacle {
+            refusal: RefusalId::NodeNotReady,
+            sentence: format!("no kubelet runs on {}", self.machine.name()),
+            remedy: "start the kubelet first (`systemctl status kubelet`), because it has to start the new etcd pod".to_owned(),
+        })
+    }
+
+    async fn stop(&self, servers: &ApiServers) {
+        self.control_plane(servers).stop_etcd().await;
+    }
+
+    async fn restarts_kubelet(&self, servers: &ApiServers) -> bool {
+        servers.kubelet_fails_with(&self.member).await
+    }
+
+    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String> {
+        self.control_plane(servers).readiness(address).await
+    }
+
+    async fn end_back_off(&self, servers: &ApiServers) {
+        self.control_plane(servers).end_back_off().await;
+    }
+
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        let mut all = Vec::new();
+        for log in self.logs().await.iter().rev().take(2).rev() {
+            let tail = file_tail(self.machine.as_ref(), &log.path).await;
+            all.extend(
+                tail.iter()
+                    .flat_map(|tail| &tail.lines)
+                    .map(|line| unwrapped(line)),
+            );
+        }
+        self.machine
+            .check_connection()
+            .map_err(NodeError::of_machine)?;
+        Ok(all.split_off(all.len().saturating_sub(lines as usize)))
+    }
+
+    async fn version_lines(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for log in self.logs().await {
+            let head = self.machine.read_range(&log.path, 0, LOG_HEAD_BYTES).await;
+            all.extend(
+                String::from_utf8_lossy(&head.unwrap_or_default())
+                    .lines()
+                    .map(unwrapped),
+            );
+        }
+        all
+    }
+}
+
+/// A log line without the container runtime's prefix or JSON wrapper.
+fn unwrapped(line: &str) -> String {
+    if let Ok(docker) = serde_json::from_str::<serde_json::Value>(line)
+        && let Some(log) = docker["log"].as_str()
+    {
+        return log.trim_end().to_owned();
+    }
+    // CRI: time, stream, flag, text.
+    let mut parts = line.splitn(4, ' ');
+    match (parts.next(), parts.next(), parts.next(), parts.next()) {
+        (Some(_), Some("stdout" | "stderr"), Some(_), Some(text)) => text.to_owned(),
+        _ => line.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrappers_of_both_runtimes_are_taken_off() {
+        assert_eq!(
+            unwrapped("{\"log\":\"a b\\n\",\"stream\":\"stderr\",\"time\":\"t\"}"),
+            "a b"
+        );
+        assert_eq!(unwrapped("2026-11-22T09:05:49Z stderr F a b"), "a b");
+        assert_eq!(unwrapped("as it is"), "as it is");
+    }
+}

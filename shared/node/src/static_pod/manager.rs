@@ -1,0 +1,460 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use diagnosis::model::RefusalId;
+use node_helper::{Kind, Outcome};
+use serde_json::json;
+
+use super::changed::changed;
+use super::manifest::{Manifest, OnNode};
+use super::node::StaticPodNode;
+use super::seen::Manifests;
+use super::{names, script};
+use crate::data::{self, Places};
+use crate::transport::check;
+use crate::view::{LockHolder, NodeView};
+use crate::words::is_new;
+use crate::{
+    Leftover, LeftoverKind, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep,
+    RunRecord, Watch,
+};
+use base::stop_flag::StopFlag;
+
+/// A kubelet looks at once, or every 20 s where it cannot watch the folder; the pod has 30 s to end.
+const STOP_DEADLINE: Duration = Duration::from_secs(150);
+const READY_DEADLINE: Duration = Duration::from_secs(90);
+const PAUSE: Duration = Duration::from_millis(500);
+/// A pod that is no longer seen has ended: whatever holds its database for longer than this is another
+/// process.
+const LETS_GO: Duration = Duration::from_secs(20);
+
+#[async_trait(?Send)]
+impl MemberManager for StaticPodNode {
+    fn place(&self) -> String {
+        self.name()
+    }
+
+    /// The helper pods keep the name of the run that they were made for; those that the other run's
+    /// earlier life left are removed with its locks.
+    fn work_for(&mut self, run: &str) {
+        self.watch.work_for(run);
+    }
+
+    async fn observe(&self) -> Result<NodeView, NodeError> {
+        self.view().await
+    }
+
+    fn look_afresh(&self) {
+        self.forget();
+    }
+
+    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+        let manifests = self.manifests().await?;
+        let template = manifests
+            .template()
+            .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+        let after = changed(template, new).map_err(|error| self.unexpected(error))?;
+        let file = manifests.file().to_owned();
+        let member = template
+            .on_node()
+            .ok()
+            .map(|on_node| on_node.places.member());
+        Ok(MemberDefinition {
+            id: None,
+            definition: json!({ "path": names::of_kubelet(&file), "manifest": template.text }),
+            rescue_before: script::write(&file, &template.text, member.as_deref()),
+            rescue_after: script::write(&file, &after, None),
+            restart_policy: String::new(),
+            restart_maximum: 0,
+            was_running: !manifests.of_kubelet.is_empty(),
+            name: file,
+        })
+    }
+
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        let (_, on_node) = self.all().await?;
+        self.forget();
+        data::write_lock(self.runner.as_ref(), &on_node.places, holder).await
+    }
+
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        let (_, on_node) = self.all().await?;
+        self.forget();
+        data::write_record(self.runner.as_ref(), &on_node.places, record).await
+    }
+
+    async fn release(&self) -> Result<(), NodeError> {
+        self.runner.end_holder().await?;
+        self.forget();
+        let manifests = self.manifests().await?;
+        let Some(template) = manifests.template() else {
+            return Ok(());
+        };
+        let on_node = self.on_node(template).await?;
+        data::release(self.runner.as_ref(), &on_node.places).await?;
+        self.watch.tidy().await;
+        Ok(())
+    }
+
+    async fn stop(&self) -> Result<(), NodeError> {
+        let (manifests, on_node) = self.all().await?;
+        self.forget();
+        if let Some((file, manifest)) = manifests.of_kubelet.first() {
+            if let Some(obstacle) = manifests.obstacles.first() {
+                let (id, why) = (obstacle.refusal, obstacle.sentence.clone());
+                return Err(Self::refused(id, why, &obstacle.remedy));
+            }
+            let planned = self.cache.borrow().planned.clone();
+            if planned.is_some_and(|planned| planned != manifest.text) {
+                return Err(self.edited(file));
+            }
+            let (from, to) = (names::of_kubelet(file), names::stopped());
+            self.move_manifest(&from, &to).await?;
+        }
+        self.watch.stop(&manifests.api_servers).await;
+        self.see_gone(&on_node.places).await?;
+        data::hold(self.runner.as_ref(), &on_node.places).await
+    }
+
+    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
+        let on_node = self.on_node_at_rest().await?;
+        self.forget();
+        data::set_aside(self.runner.as_ref(), &on_node.places, stamp).await
+    }
+
+    async fn copy_away(
+        &self,
+        stamp: &str,
+        watch: Watch<'_>,
+    ) -> Result<Vec<(String, String)>, NodeError> {
+        let on_node = self.on_node_at_rest().await?;
+        data::copy_away(self.runner.as_ref(), &on_node.places, stamp, watch).await
+    }
+
+    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
+        let on_node = self.on_node_at_rest().await?;
+        self.forget();
+        data::remove_copied(self.runner.as_ref(), &on_node.places, stamp).await
+    }
+
+    /// Writes the new manifest beside the kubelet's folder and keeps the old one for good.
+    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
+        let found = self.manifests().await?;
+        let mut current = found.of_kubelet.iter().map(|(_, manifest)| manifest);
+        if current.any(|manifest| !is_new(&manifest.config().flags, new)) {
+            // While the lock is held it cannot open the data.
+            return Err(self.put_in_meanwhile());
+        }
+        self.runner.end_holder().await?;
+        self.forget();
+        let manifests = self.manifests().await?;
+        if let Some((_, manifest)) = manifests.of_kubelet.first() {
+            if is_new(&manifest.config().flags, new) {
+                return self.keep_old(&manifests, stamp).await;
+            }
+            return Err(self.put_in_meanwhile());
+        }
+        // What an earlier replacement left there may have an old image and old flags.
+        let wanted = manifests.stopped.as_ref();
+        let wanted = wanted.and_then(|stopped| changed(stopped, new).ok());
+        let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
+            is_new(&staged.config().flags, new)
+                && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
+        });
+        if !is_staged {
+            let template = manifests
+                .template()
+                .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+            let text = changed(template, new).map_err(|error| self.unexpected(error))?;
+            let (staged, like) = (names::staged(), names::stopped());
+            let from = self.runner.content_path();
+            let words = [
+                "mkdir",
+                names::KEPT,
+                "--",
+                "write",
+                &staged,
+                "--from",
+                from,
+                "--like",
+                &like,
+            ];
+            let lines = self.runner.run(&words, Some(text.as_bytes())).await?;
+            check(self.runner.place(), lines)?;
+        }
+        self.keep_old(&manifests, stamp).await
+    }
+
+    /// Moves the new manifest in, or the stopped one where there is no new one.
+    async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        self.runner.end_holder().await?;
+        self.forget();
+        let manifests = self.manifests().await?;
+        if let Some((_, current)) = manifests.of_kubelet.first() {
+            // Moved in already; unless the new one still waits: then it is somebody else's, and would start
+            // with the old settings and no data, as a cluster of its own.
+            let waits = |staged: &Manifest| staged.config() != current.config();
+            return if manifests.staged.as_ref().is_some_and(waits) {
+                Err(self.put_in_meanwhile())
+            } else {
+                Ok(())
+            };
+        }
+        let from = if manifests.staged.is_some() {
+            names::staged()
+        } else if manifests.stopped.is_some() {
+            names::stopped()
+        } else {
+            return Err(self.unexpected("its manifest is gone"));
+        };
+        self.move_manifest(&from, &names::of_kubelet(&saved.name))
+            .await
+    }
+
+    async fn undo_start(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
+        self.forget();
+        let (manifests, old) = (self.manifests().await?, names::kept(stamp));
+        self.forget();
+        if !manifests.kept.contains(&old) {
+            return Ok(());
+        }
+        // The new manifest is in one of these places, depending on how far the start came.
+        let new = [
+            manifests.stopped.map(|_| names::stopped()),
+            manifests.staged.map(|_| names::staged()),
+        ];
+        if let Some(new) = new.into_iter().flatten().next() {
+            let now = containers::docker::recreate::stamp(jiff::Timestamp::now());
+            self.done(&["rename", &new, &names::kept(&now)]).await?;
+        }
+        self.done(&["rename", &old, &names::stopped()]).await
+    }
+
+    async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        self.runner.end_holder().await?;
+        self.forget();
+        let manifests = self.manifests().await?;
+        if !saved.was_running || manifests.stopped.is_none() {
+            return Ok(());
+        }
+        if !manifests.of_kubelet.is_empty() {
+            return Err(self.unexpected(format!(
+                "someone has put a manifest into {}: the stopped one stays in {}",
+                names::FOLDER,
+                names::stopped()
+            )));
+        }
+        let to = names::of_kubelet(&saved.name);
+        self.move_manifest(&names::stopped(), &to).await
+    }
+
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        self.watch.log(lines).await
+    }
+
+    async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
+        let (manifests, on_node) = self.all().await?;
+        self.forget();
+        let mut all: Vec<Leftover> = manifests
+            .kept
+            .iter()
+            .map(|path| Leftover {
+                kind: LeftoverKind::Definition,
+                what: "the manifest".to_owned(),
+                name: path.clone(),
+                inner_path: path.clone(),
+            })
+            .collect();
+        let seen = self.data(&on_node.places).await?;
+        all.extend(seen.view.set_aside.into_iter().map(|path| Leftover {
+            kind: LeftoverKind::Data,
+            what: "the data in".to_owned(),
+            name: path.clone(),
+            inner_path: path,
+        }));
+        all.extend(data::copies(self.runner.as_ref(), &on_node.places).await?);
+        Ok(all)
+    }
+
+    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
+        self.all().await?;
+        self.forget();
+        data::remove_aside(self.runner.as_ref(), &leftover.inner_path).await
+    }
+
+    async fn pod_image(&self) -> Result<Option<String>, NodeError> {
+        let manifests = self.manifests().await?;
+        Ok(manifests
+            .template()
+            .and_then(|manifest| manifest.image().map(str::to_owned)))
+    }
+
+    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+        let restarts =
+            matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true);
+        let mut commands = script::commands(&self.node, step);
+        if restarts {
+            commands
+                .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
+            commands.push("systemctl try-restart kubelet".to_owned());
+        }
+        commands
+    }
+
+    async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
+        let node = &self.node;
+        let servers = match self.manifests().await {
+            Ok(manifests) => manifests.api_servers,
+            Err(error) => {
+                return Some(Err(format!(
+                    "cannot check whether node {node} is Ready: {error}"
+                )));
+            }
+        };
+        // A node that only runs etcd has no API server and need not be part of the cluster.
+        let address = servers.own.address.as_deref()?;
+        self.watch.end_back_off(&servers).await;
+        let began = Instant::now();
+        loop {
+            let Err(reason) = self.watch.readiness(&servers, address).await else {
+                return Some(Ok(format!(
+                    "node {node} is Ready and its API server answers"
+                )));
+            };
+            if stop.is_set() || began.elapsed() > READY_DEADLINE {
+                return Some(Err(format!(
+                    "etcd is healthy, but node {node} has not recovered yet: {reason}. The kubelet can wait \
+                     up to five minutes before it restarts the API server. To skip that wait, run this \
+                     on the node:\n  sudo systemctl restart kubelet"
+                )));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+impl StaticPodNode {
+    fn edited(&self, file: &str) -> NodeError {
+        Self::refused(
+            RefusalId::ManifestEdited,
+            format!(
+                "{}: someone has changed \"{}\" since the plan was made",
+                self.name(),
+                names::of_kubelet(file)
+            ),
+            "review the change, then run the command again to get a new plan",
+        )
+    }
+
+    /// Waits until the pod is gone and nothing holds the database any more.
+    async fn see_gone(&self, places: &Places) -> Result<(), NodeError> {
+        let began = Instant::now();
+        let mut gone_since = None;
+        let database = places.database();
+        while began.elapsed() < STOP_DEADLINE {
+            if self.watch.look().await?.is_some() {
+                gone_since = None;
+            } else {
+                let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
+                let may_be_its_own = since.elapsed() < LETS_GO;
+                if !may_be_its_own
+                    || self.is_free(&database).await?
+                    || self.runner.holder_runs().await?
+                {
+                    // Where it is another process's, `hold` names it.
+                    return Ok(());
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Err(Self::refused(
+            RefusalId::KubeletSilent,
+            format!(
+                "{} is still there {} s after its manifest was taken out of {}",
+                self.name(),
+                STOP_DEADLINE.as_secs(),
+                names::FOLDER
+            ),
+            "check the node's kubelet with `systemctl status kubelet`. A kubelet stops pods only after it has reached an API server. If it cannot reach one, stop etcd's process on the node",
+        ))
+    }
+
+    /// Whether nobody holds the database, or there is none.
+    async fn is_free(&self, database: &str) -> Result<bool, NodeError> {
+        let lines = self.runner.run(&["stat", database], None).await?;
+        let is_absent =
+            |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
+        if lines.iter().any(is_absent) {
+            return Ok(true);
+        }
+        let lines = self.runner.run(&["lock", database, "--test"], None).await?;
+        Ok(matches!(lines.first(), Some(Outcome::Lock { .. })))
+    }
+
+    /// Where its files are, as long as the kubelet starts nothing there: an etcd of the old settings that
+    /// finds no data may begin a cluster of its own, and while it finds them it can only end.
+    async fn on_node_at_rest(&self) -> Result<OnNode, NodeError> {
+        let (manifests, on_node) = self.all().await?;
+        if manifests.of_kubelet.is_empty() {
+            Ok(on_node)
+        } else {
+            Err(self.put_in_meanwhile())
+        }
+    }
+
+    fn put_in_meanwhile(&self) -> NodeError {
+        self.unexpected(format!(
+            "someone has put a manifest into {} meanwhile: move it away, then resume",
+            names::FOLDER
+        ))
+    }
+
+    async fn keep_old(&self, manifests: &Manifests, stamp: &str) -> Result<(), NodeError> {
+        if manifests.stopped.is_none() {
+            return Ok(());
+        }
+        let mut to = names::kept(stamp);
+        if manifests.kept.contains(&to) {
+            to = names::kept(&containers::docker::recreate::stamp(jiff::Timestamp::now()));
+        }
+        self.done(&["rename", &names::stopped(), &to]).await
+    }
+
+    /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
+    async fn move_manifest(&self, from: &str, to: &str) -> Result<(), NodeError> {
+        if !self.runner.has_separate_mounts() {
+            return self
+                .done(&["mkdir", names::KEPT, "--", "rename", from, to])
+                .await;
+        }
+        // The original is removed only after a durable, identical copy exists. The kubelet ignores the
+        // temporary names, because they start with a dot.
+        let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let original = format!(
+            "{directory}/.kubectl-etcd-moved-{}",
+            jiff::Timestamp::now().as_millisecond()
+        );
+        let lines = check(
+            self.runner.place(),
+            self.runner.run(&["stat", from], None).await?,
+        )?;
+        let Some(Outcome::Stat(stat)) = lines.first() else {
+            return Err(self.unexpected(format!("cannot read the size of {from}")));
+        };
+        let length = stat.size_bytes.to_string();
+        let commands = [
+            &["write", to, "--from", from, "--like", from, "--new"][..],
+            &["rename", from, &original],
+            &["same", &original, to, "0", &length],
+            &["release", &original],
+        ];
+        self.done(&commands.join(&"--")).await
+    }
+
+    async fn done(&self, words: &[&str]) -> Result<(), NodeError> {
+        let lines = self.runner.run(words, None).await?;
+        check(self.runner.place(), lines).map(drop)
+    }
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::RefCell;
+
+use diagnosis::model::{Refusal, RefusalId, Version};
+
+use super::manifest::{Manifest, OnNode};
+use super::pod_watch::PodWatch;
+use super::seen::{self, Manifests};
+use crate::NodeError;
+use crate::data::{AsideDir, Seen};
+use crate::transport::HelperRunner;
+
+/// One member in a static pod of one node.
+pub struct StaticPodNode {
+    /// The node.
+    pub(super) node: String,
+    /// How the node's files are reached.
+    pub(super) runner: Box<dyn HelperRunner>,
+    /// Who sees the pod.
+    pub(super) watch: Box<dyn PodWatch>,
+    /// The folder of `--aside-dir`.
+    aside_dir: Option<String>,
+    pub(super) cache: RefCell<Cache>,
+}
+
+/// What takes a run of the helper to be known, and changes only by our own effects.
+#[derive(Default)]
+pub(super) struct Cache {
+    pub(super) data: Option<Seen>,
+    pub(super) version: Option<Option<Version>>,
+    /// The manifest as it was when it was first looked at, which the plan was made from.
+    pub(super) planned: Option<String>,
+    /// Whether the plan has to show a restart of the kubelet.
+    pub(super) restarts_kubelet: Option<bool>,
+}
+
+impl StaticPodNode {
+    /// The static pod of etcd on `node`.
+    pub fn new(
+        node: &str,
+        runner: Box<dyn HelperRunner>,
+        watch: Box<dyn PodWatch>,
+        aside_dir: Option<&str>,
+    ) -> Self {
+        Self {
+            node: node.to_owned(),
+            runner,
+            watch,
+            aside_dir: aside_dir.map(str::to_owned),
+            cache: RefCell::default(),
+        }
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("static pod \"etcd\" on node {}", self.node)
+    }
+
+    pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
+        NodeError::Unexpected {
+            place: self.name(),
+            why: why.to_string(),
+        }
+    }
+
+    /// A refusal that only the doing finds.
+    pub(super) fn refused(id: RefusalId, sentence: String, remedy: &str) -> NodeError {
+        NodeError::Refused(Box::new(Refusal::new(id, sentence, remedy)))
+    }
+
+    /// Forgets what was seen of the data: something was done to it.
+    pub(super) fn forget(&self) {
+        self.cache.borrow_mut().data = None;
+    }
+
+    pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
+        let manifests = seen::read(self.runner.as_ref()).await?;
+        if self.cache.borrow().restarts_kubelet.is_none() {
+            let restarts = self.watch.restarts_kubelet(&manifests.api_servers).await;
+            self.cache.borrow_mut().restarts_kubelet = Some(restarts);
+        }
+        Ok(manifests)
+    }
+
+    /// Where the files of `manifest` are, with their folders at hand.
+    pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<OnNode, NodeError> {
+        let on_node = manifest.on_node().map_err(|error| self.unexpected(error))?;
+        self.bring(on_node).await
+    }
+
+    /// Brings the folders within reach, that of `--aside-dir` among them.
+    pub(super) async fn bring(&self, mut on_node: OnNode) -> Result<OnNode, NodeError> {
+        let real = self.runner.real_path(&on_node.places.data_dir).await?;
+        on_node.places.move_data_dir(real);
+        if let Some(folder) = &self.aside_dir {
+            on_node.folders.push(folder.clone());
+            on_node.places.aside = Some(AsideDir {
+                path: folder.clone(),
+                on_node: folder.clone(),
+                origin: on_node.places.data_dir.clone(),
+            });
+        }
+        self.runner.mount(&on_node.folders).await?;
+        Ok(on_node)
+    }
+
+    /// The manifests, and where the files of their pod are.
+    pub(super) async fn all(&self) -> Result<(Manifests, OnNode), NodeError> {
+        let manifests = self.manifests().await?;
+        let template = manifests
+            .template()
+            .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+        let on_node = self.on_node(template).await?;
+        Ok((manifests, on_node))
+    }
+}

@@ -1,0 +1,388 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The API server that goes down together with the target's etcd: who works through it, or has a
+//! kubelet that does, would neither get to the end nor back.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use cli::system::machine_name;
+use cluster::kubernetes::pod_from_yaml;
+use diagnosis::model::{EtcdConfig, NodeObservation, RefusalId};
+use kube::config::Kubeconfig;
+use url::Url;
+
+use crate::view::Obstacle;
+
+/// Roles of nodes with an API server; the older name went with Kubernetes 1.24.
+const CONTROL_PLANE: [&str; 2] = ["control-plane", "master"];
+
+/// A name that is not known by then is none of the resolver's here.
+const RESOLVE: Duration = Duration::from_secs(3);
+
+/// What the target's node says of API servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ApiServers {
+    /// The one that its kubelet speaks to.
+    pub of_kubelet: Option<String>,
+    /// The one that runs there.
+    pub own: OwnApiServer,
+    /// Its `/etc/hosts`: a name may mean another machine there than here.
+    pub hosts: String,
+}
+
+impl ApiServers {
+    /// Whether the kubelet loses its API server when the member on this node stops.
+    pub(crate) async fn kubelet_fails_with(&self, node: &str) -> bool {
+        let node = NodeObservation {
+            name: node.to_owned(),
+            addresses: self.own.address.iter().cloned().collect(),
+            ..NodeObservation::default()
+        };
+        self.failing_server_of_kubelet(&node).await.is_some()
+    }
+
+    async fn failing_server_of_kubelet(&self, node: &NodeObservation) -> Option<&str> {
+        let server = self.of_kubelet.as_deref()?;
+        let found = addresses(server, &self.hosts).await;
+        (self.own.goes_down_with(node) && is_own(server, &found, node, self.own.port, true))
+            .then_some(server)
+    }
+}
+
+/// An API server in a static pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnApiServer {
+    /// `--advertise-address`. `None` if the node has no API server manifest.
+    pub address: Option<String>,
+    /// `--secure-port`.
+    pub port: u16,
+    /// `--etcd-servers`.
+    pub etcd: Vec<String>,
+}
+
+impl Default for OwnApiServer {
+    /// As kubeadm makes it: it speaks to the etcd of its own node alone
+    /// (kubernetes cmd/kubeadm/app/phases/controlplane/manifests.go).
+    fn default() -> Self {
+        Self {
+            address: None,
+            port: 6443,
+            etcd: vec!["https://127.0.0.1:2379".to_owned()],
+        }
+    }
+}
+
+impl OwnApiServer {
+    /// From a manifest; `None` where that is another pod's.
+    pub fn parse(manifest: &str) -> Option<Self> {
+        let pod = pod_from_yaml(manifest)?;
+        let mut words = pod.spec?.containers.into_iter().map(|container| {
+            let command = container.command.unwrap_or_default();
+            [command, container.args.unwrap_or_default()].concat()
+        });
+        let words = words.find(|words| {
+            let program = words.first().and_then(|word| word.rsplit('/').next());
+            program == Some("kube-apiserver")
+        })?;
+        // Flags are written alike everywhere.
+        let flags = EtcdConfig::from_command(words.iter().map(String::as_str), []);
+        let usual = Self::default();
+        let etcd = flags.get("etcd-servers");
+        Some(Self {
+            address: flags.get("advertise-address").map(str::to_owned),
+            port: flags
+                .get("secure-port")
+                .and_then(|port| port.parse().ok())
+                .unwrap_or(usual.port),
+            etcd: etcd.map_or(usual.etcd, |all| {
+                all.split(',').map(str::to_owned).collect()
+            }),
+        })
+    }
+
+    /// Whether it knows no other etcd than its own node's.
+    fn goes_down_with(&self, node: &NodeObservation) -> bool {
+        let is_own =
+            |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
+        self.etcd.iter().all(is_own)
+    }
+}
+
+/// The API server that a kubeconfig's text names, by its current context where it has several.
+pub(crate) fn server_in(kubeconfig: &str) -> Option<String> {
+    let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
+    let current = config.current_context.as_ref();
+    let context = config.contexts.iter().find(|c| Some(&c.name) == current);
+    let cluster = context.and_then(|context| Some(&context.context.as_ref()?.cluster));
+    let named = config.clusters.iter().find(|c| Some(&c.name) == cluster);
+    let cluster = named.or(config.clusters.first())?;
+    cluster.cluster.as_ref()?.server.clone()
+}
+
+/// What forbids the work through the API server at `server`, to which the kubeconfig leads.
+///
+/// From the moment that its etcd is stopped, the API server of the target's node answers nothing. A
+/// kubelet that speaks to it - as kubeadm sets it up from 1.33 on, feature gate
+/// `ControlPlaneKubeletLocalMode` - then learns of no new pod and tells the end of none, whichever API
+/// server is asked.
+pub async fn obstacle(
+    server: &str,
+    target: &NodeObservation,
+    nodes: &[NodeObservation],
+    there: &ApiServers,
+) -> Option<Obstacle> {
+    if !there.own.goes_down_with(target) {
+        return None;
+    }
+    let port = there.own.port;
+    if let Some(of_kubelet) = there.failing_server_of_kubelet(target).await {
+        return Some(by_kubelet(of_kubelet, target));
+    }
+    let found = addresses(server, "").await;
+    let is_here = machine_name().eq_ignore_ascii_case(&target.name);
+    is_own(server, &found, target, port, is_here)
+        .then(|| by_kubeconfig(server, port, target, nodes))
+}
+
+/// Whether nothing but the API server on `node` is behind this URL, whose host stands for the addresses
+/// `found`. Behind another port than its own is a balancer; of a name that stands for several nodes the
+/// client takes the next address when one refuses.
+fn is_own(
+    url: &str,
+    found: &[IpAddr],
+    node: &NodeObservation,
+    port: u16,
+    is_asked_there: bool,
+) -> bool {
+    let url_port = Url::parse(url)
+        .ok()
+        .and_then(|url| url.port_or_known_default());
+    url_port == Some(port)
+        && host_of(url).is_some_and(|host| is_node(&host, found, node, is_asked_there))
+}
+
+/// Whether a host is this node, by its name or by all its addresses. A loopback address says so only
+/// where it `is_asked_there`: elsewhere it may be a tunnel's end, which says nothing of where it leads.
+fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_asked_there: bool) -> bool {
+    let is_address = |address: &IpAddr| {
+        let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
+        (is_asked_there && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
+    };
+    if let Ok(address) = host.parse() {
+        return is_address(&address);
+    }
+    let mut names = std::iter::once(&node.name).chain(&node.addresses);
+    (is_asked_there && host.eq_ignore_ascii_case("localhost"))
+        || names.any(|name| name.eq_ignore_ascii_case(host))
+        || (!found.is_empty() && found.iter().all(is_address))
+}
+
+/// The host of a URL, an IPv6 address without its brackets.
+fn host_of(url: &str) -> Option<String> {
+    let url = Url::parse(url.trim()).ok()?;
+    Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
+}
+
+/// What the host of a URL stands for: by these lines of a hosts file, else by what resolves names here.
+/// A name that nobody here knows is no ground: whoever uses it reaches an API server by it.
+async fn addresses(url: &str, hosts: &str) -> Vec<IpAddr> {
+    let Some(host) = host_of(url) else {
+        return Vec::new();
+    };
+    let listed = in_hosts(hosts, &host);
+    if !listed.is_empty() {
+        return listed;
+    }
+    let found = tokio::time::timeout(RESOLVE, tokio::net::lookup_host((host, 0))).await;
+    match found {
+        Ok(Ok(all)) => all.map(|address| address.ip()).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The addresses of a name in a hosts file (hosts(5)).
+fn in_hosts(hosts: &str, name: &str) -> Vec<IpAddr> {
+    let lines = hosts.lines().filter_map(|line| line.split('#').next());
+    lines
+        .filter_map(|line| {
+            let mut words = line.split_whitespace();
+            let address = words.next()?.parse().ok()?;
+            words
+                .any(|word| word.eq_ignore_ascii_case(name))
+                .then_some(address)
+        })
+        .collect()
+}
+
+fn by_kubelet(server: &str, target: &NodeObservation) -> Obstacle {
+    let name = &target.name;
+    Obstacle {
+        refusal: RefusalId::OwnApiServer,
+        sentence: format!(
+            "the kubelet of node {name} uses the API server on the same node ({server}), which fails \
+             with the etcd member, so no helper pod can run there"
+        ),
+        remedy: format!(
+            "add `--ssh USER@{{address}}`, or run this command on node {name} with `--via local`"
+        ),
+    }
+}
+
+fn by_kubeconfig(
+    server: &str,
+    port: u16,
+    target: &NodeObservation,
+    nodes: &[NodeObservation],
+) -> Obstacle {
+    let others: Vec<String> = nodes
+        .iter()
+        .filter(|node| node.name != target.name && node.ready != Some(false))
+        .filter(|node| {
+            let mut roles = node.roles.iter();
+            roles.any(|role| CONTROL_PLANE.contains(&role.as_str()))
+        })
+        .filter_map(|node| {
+            let address: IpAddr = node.addresses.iter().find_map(|a| a.parse().ok())?;
+            let socket = SocketAddr::new(address, port);
+            Some(format!("https://{socket} ({})", node.name))
+        })
+        .collect();
+    let elsewhere = if others.is_empty() {
+        "point the kubeconfig at another node's API server or at a load balancer".to_owned()
+    } else {
+        format!(
+            "point the kubeconfig at another node's API server: {}",
+            others.join(", ")
+        )
+    };
+    Obstacle {
+        refusal: RefusalId::OwnApiServer,
+        sentence: format!(
+            "the kubeconfig names {server}, the API server on node {} itself, which stops answering \
+             together with the etcd there",
+            target.name
+        ),
+        remedy: format!("{elsewhere}; or work on the node itself with `--via local`"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(number: u8) -> NodeObservation {
+        NodeObservation {
+            name: format!("cp{number}"),
+            addresses: vec![
+                format!("10.0.0.{number}"),
+                format!("fd00::{number}"),
+                format!("cp{number}.example"),
+            ],
+            roles: vec!["control-plane".to_owned()],
+            ready: Some(true),
+            ..NodeObservation::default()
+        }
+    }
+
+    fn ips(all: &[&str]) -> Vec<IpAddr> {
+        all.iter().map(|address| address.parse().unwrap()).collect()
+    }
+
+    /// What a kubelet's kubeconfig may say on the node cp2, and what a name in it stands for.
+    #[test]
+    fn a_kubelet_that_speaks_to_its_own_nodes_api_server_is_known() {
+        for (server, found, want) in [
+            ("https://10.0.0.2:6443", &[][..], true),
+            ("https://127.0.0.1:6443", &[], true),
+            ("https://localhost:6443", &[], true),
+            ("https://cp2:6443", &[], true),
+            ("https://CP2.example:6443", &[], true),
+            ("https://[fd00::2]:6443", &[], true),
+            ("https://[::1]:6443", &[], true),
+            ("https://api.example:6443", &["10.0.0.2", "fd00::2"], true),
+            // Another node, a balancer elsewhere, one before several nodes, one on this node.
+            ("https://10.0.0.1:6443", &[], false),
+            ("https://[fd00::1]:6443", &[], false),
+            ("https://api.example:6443", &["10.0.0.100"], false),
+            ("https://api.example:6443", &["10.0.0.1", "10.0.0.2"], false),
+            ("https://127.0.0.1:8443", &[], false),
+            // Nobody here knows that name.
+            ("https://api.example:6443", &[], false),
+            ("", &[], false),
+        ] {
+            let own = is_own(server, &ips(found), &node(2), 6443, true);
+            assert_eq!(own, want, "{server} {found:?}");
+        }
+        // Elsewhere a loopback address is a tunnel's end.
+        assert!(!is_own(
+            "https://127.0.0.1:6443",
+            &[],
+            &node(2),
+            6443,
+            false
+        ));
+        assert!(!is_own(
+            "https://localhost:6443",
+            &ips(&["::1"]),
+            &node(2),
+            6443,
+            false
+        ));
+    }
+
+    #[tokio::test]
+    async fn only_the_targets_own_api_server_is_refused_and_the_others_are_named() {
+        let nodes = [node(1), node(2), node(3)];
+        let of = async |server: &str, there: &ApiServers| {
+            obstacle(server, &nodes[1], &nodes, there).await
+        };
+        let usual = ApiServers::default();
+        let own = of("https://10.0.0.2:6443", &usual).await.unwrap();
+        assert_eq!(own.refusal, RefusalId::OwnApiServer);
+        let others = "https://10.0.0.1:6443 (cp1), https://10.0.0.3:6443 (cp3)";
+        assert!(own.remedy.contains(others), "{}", own.remedy);
+        assert!(own.remedy.contains("--via local"), "{}", own.remedy);
+        assert_eq!(of("https://10.0.0.1:6443", &usual).await, None);
+        let elsewhere = "https://10.0.0.100/k8s/clusters/c-1";
+        assert_eq!(of(elsewhere, &usual).await, None);
+
+        // The kubeconfig leads elsewhere, and the node's kubelet does not: by its own hosts file.
+        let local = ApiServers {
+            of_kubelet: Some("https://api.example:6443".to_owned()),
+            hosts: "127.0.0.1 localhost\n10.0.0.2 other api.example # ours\n".to_owned(),
+            ..ApiServers::default()
+        };
+        let refused = of("https://10.0.0.1:6443", &local).await.unwrap();
+        assert_eq!(refused.refusal, RefusalId::OwnApiServer);
+        assert!(refused.sentence.contains("the kubelet of node cp2"));
+        assert!(refused.remedy.contains("--via local"), "{}", refused.remedy);
+        assert!(!refused.remedy.contains("point the kubeconfig"));
+        // Where that API server has other etcds, too, it goes on.
+        let several = ApiServers {
+            own: OwnApiServer {
+                etcd: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]
+                    .map(str::to_owned)
+                    .to_vec(),
+                ..OwnApiServer::default()
+            },
+            ..local
+        };
+        assert_eq!(of("https://10.0.0.2:6443", &several).await, None);
+    }
+
+    #[test]
+    fn the_nodes_files_tell_of_its_api_server_and_of_its_kubelets() {
+        let kubelet = "apiVersion: v1\nkind: Config\nclusters:\n- name: old\n  cluster: {server: 'https://old:6443'}\n\
+                       - name: kubernetes\n  cluster: {server: 'https://10.0.0.2:6443'}\ncontexts:\n\
+                       - name: c\n  context: {cluster: kubernetes, user: u}\ncurrent-context: c\nusers: []\n";
+        assert_eq!(server_in(kubelet).as_deref(), Some("https://10.0.0.2:6443"));
+        assert_eq!(server_in("no kubeconfig"), None);
+        let manifest = "kind: Pod\nmetadata: {name: kube-apiserver}\nspec:\n  containers:\n  - name: kube-apiserver\n    \
+                        command: [kube-apiserver, '--etcd-servers=https://127.0.0.1:2379', --secure-port=7443]\n";
+        let own = OwnApiServer::parse(manifest).unwrap();
+        assert_eq!(own.port, 7443);
+        assert!(own.goes_down_with(&node(2)));
+        assert_eq!(OwnApiServer::parse("kind: Pod\n"), None);
+    }
+}

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::{OnceCell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use cluster::kubernetes::helper_pod::{patiently, remove_of_run};
+use cluster::kubernetes::pods::{Execution, log_with_previous};
+use cluster::kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
+use diagnosis::model::NodeObservation;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::Api;
+
+use super::own_api_server::{self, ApiServers};
+use crate::NodeError;
+use crate::view::Obstacle;
+
+const DEADLINE: Duration = Duration::from_secs(20);
+
+/// Who sees the pod: what it does now, and its log.
+#[async_trait(?Send)]
+pub trait PodWatch {
+    /// The pod as it is now; `None` where there is none.
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError>;
+
+    /// The end of its log, the life before included.
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
+
+    /// What forbids the work, by who has to act on the node and what that needs.
+    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle>;
+
+    /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
+    async fn stop(&self, _: &ApiServers) {}
+
+    /// Whether [`stop`](Self::stop) restarts the kubelet and the API server.
+    async fn restarts_kubelet(&self, _: &ApiServers) -> bool {
+        false
+    }
+
+    /// Checks once that the node is Ready and that its API server, at `address`, answers.
+    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String>;
+
+    /// Makes the kubelet start an API server that is in a crash-loop back-off, if that is possible.
+    async fn end_back_off(&self, _: &ApiServers) {}
+
+    /// From now on the work is that of another run: one that is taken over.
+    fn work_for(&self, _: &str) {}
+
+    /// Takes away what earlier lives of the run, which is over, have left beside the node's files.
+    async fn tidy(&self) {}
+
+    /// Lines among which etcd says its version, where its image cannot be asked.
+    async fn version_lines(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// By the mirror pod that the kubelet shows in the API.
+pub struct MirrorPod {
+    /// The API server.
+    pub target: Arc<KubeTarget>,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// Its node.
+    pub node: NodeObservation,
+    /// All nodes that carry etcd.
+    pub nodes: Vec<NodeObservation>,
+    /// What forbids the work through this API server, once that is known.
+    pub obstacle: OnceCell<Option<Obstacle>>,
+    /// The run, by which helper pods are known.
+    pub run: RefCell<String>,
+}
+
+impl MirrorPod {
+    /// The object; `None` where there is none.
+    ///
+    /// # Errors
+    /// The API server does not tell.
+    pub async fn get(&self) -> Result<Option<Pod>, KubeError> {
+        let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        patiently(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
+    }
+}
+
+#[async_trait(?Send)]
+impl PodWatch for MirrorPod {
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+        let found = self.get().await.map_err(failed)?;
+        Ok(found.as_ref().and_then(etcd_pod))
+    }
+
+    async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
+        let Some(pod) = self.look().await? else {
+            return Ok(Vec::new());
+        };
+        let at = Execution {
+            namespace: &pod.namespace,
+            pod: &pod.name,
+            container: &pod.container,
+        };
+        let log = log_with_previous(&self.target, &at, lines, DEADLINE).await;
+        log.map_err(failed)
+    }
+
+    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle> {
+        if let Some(known) = self.obstacle.get() {
+            return known.clone();
+        }
+        let server = &self.target.server;
+        let found = own_api_server::obstacle(server, &self.node, &self.nodes, there).await;
+        self.obstacle.get_or_init(|| found).clone()
+    }
+
+    /// The API server may be unreachable from here, so this relies on its readiness probe.
+    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+        let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        let name = format!("kube-apiserver-{}", self.node.name);
+        let pod = patiently(&self.target, "the API server pod", || pods.get(&name)).await;
+        let status = pod
+            .map_err(|error| error.to_string())?
+            .status
+            .unwrap_or_default();
+        if !status
+            .conditions
+            .iter()
+            .flatten()
+            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
+        {
+            return Err(format!("pod {name} is not ready"));
+        }
+        let nodes: Api<Node> = Api::all(self.target.client.clone());
+        let node = patiently(&self.target, "the node", || nodes.get(&self.node.name)).await;
+        node_readiness(&node.map_err(|error| error.to_string())?)
+    }
+
+    fn work_for(&self, run: &str) {
+        self.run.replace(run.to_owned());
+    }
+
+    async fn tidy(&self) {
+        let run = self.run.borrow().clone();
+        // They end by themselves, and the next run removes them then.
+        let _ = remove_of_run(&self.target, &self.namespace, &run).await;
+    }
+}
+
+/// Fails with the kubelet's reason unless the node is Ready.
+pub(crate) fn node_readiness(node: &Node) -> Result<(), String> {
+    let mut conditions = node
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten());
+    match conditions.find(|condition| condition.type_ == "Ready") {
+        Some(ready) if ready.status == "True" => Ok(()),
+        ready => {
+            let reason = ready
+                .and_then(|ready| ready.message.as_deref())
+                .unwrap_or("no status");
+            Err(format!("it is NotReady ({})", reason.trim_end_matches('.')))
+        }
+    }
+}
+
+fn failed(error: KubeError) -> NodeError {
+    NodeError::Access(Box::new(ShownError::from(error)))
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::shell::quote;
+
+use super::names;
+use crate::NodeStep;
+use crate::data::set_aside_by_hand;
+use crate::transport::holders;
+
+/// A script that writes a manifest by hand: beside the kubelet's folder, then moved in, for a
+/// kubelet reads a file that is being written half.
+///
+/// One with the old settings needs the data that they began with, in the folder `needs`: without it etcd
+/// would begin a new cluster, and the API server beside it would show that to everybody.
+pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
+    let target = names::of_kubelet(file);
+    let check = needs.map_or_else(String::new, |folder| {
+        format!(
+            "[ -d {} ] || {{ echo 'the data of this member was set aside: without it etcd would begin a \
+             new, empty cluster' >&2; exit 1; }}\n",
+            quote(folder)
+        )
+    });
+    format!(
+        "#!/bin/sh\n\
+         # Writes the manifest of etcd on its node; the kubelet then runs it.\n\
+         set -eu\n\
+         {check}\
+         # What an interrupted replacement left holding the database: etcd would wait for it.\n\
+         pkill -f '^({holders}) lock ' || true\n\
+         umask 077\n\
+         mkdir -p {kept}\n\
+         cat > {kept}/{file}.by-hand <<'END_OF_MANIFEST'\n\
+         {manifest}\n\
+         END_OF_MANIFEST\n\
+         mv {kept}/{file}.by-hand {target}\n",
+        kept = names::KEPT,
+        holders = holders::PROGRAMS.join("|"),
+        manifest = manifest.trim_end_matches('\n'),
+    )
+}
+
+/// What an operator would type on the node.
+pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
+    let manifest = names::of_kubelet(names::FILE);
+    let (stopped, staged) = (names::stopped(), names::staged());
+    let on = format!("# on node {node}");
+    let mut all = match step {
+        NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
+        NodeStep::Stop => vec![
+            format!("mkdir -p -m 700 {}", names::KEPT),
+            format!("mv -nT {manifest} {stopped}"),
+            "while pgrep -x etcd; do sleep 1; done".to_owned(),
+        ],
+        NodeStep::SetAside { view, stamp } => set_aside_by_hand(&view.data, stamp),
+        NodeStep::Recreate { new, stamp } => {
+            let drop: String = new
+                .removed
+                .iter()
+                .map(|flag| format!(" -e '/- --{flag}/d'"))
+                .collect();
+            vec![
+                format!(
+                    "sed -e '/- --initial-cluster=/d' -e '/- --initial-cluster-state=/d'{drop} -e 's|^\\( *\\)- --name=.*|&\\n\\1- --initial-cluster={}\\n\\1- --initial-cluster-state=existing|' {stopped} > {staged}",
+                    new.initial_cluster
+                ),
+                format!("mv -nT {stopped} {}", names::kept(stamp)),
+                format!("mv -nT {staged} {manifest}"),
+            ]
+        }
+    };
+    all.insert(0, on);
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// Runs the script on a node whose root is this folder; nobody's processes are ended.
+    fn run(script: &str, root: &std::path::Path) -> bool {
+        let root = root.display().to_string();
+        let script = script
+            .replace("/etc/kubernetes", &format!("{root}/etc/kubernetes"))
+            .replace("[ -d ", &format!("[ -d {root}"))
+            .replace("pkill ", ": ");
+        let mut shell = Command::new("/bin/sh");
+        shell
+            .args(["-c", &script])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    }
+
+    #[test]
+    fn the_script_writes_the_manifest_and_never_the_old_one_without_its_data() {
+        let root = tempfile::tempdir().unwrap();
+        let manifest = root.path().join("etc/kubernetes/manifests/etcd.yaml");
+        fs::create_dir_all(manifest.parent().unwrap()).unwrap();
+        // As an editor may leave it: without an end of the last line.
+        let script = write("etcd.yaml", "kind: Pod\na: '$b'", Some("/data/member"));
+        assert!(!run(&script, root.path()));
+        assert!(!manifest.exists());
+        fs::create_dir_all(root.path().join("data/member")).unwrap();
+        assert!(run(&script, root.path()));
+        assert_eq!(
+            fs::read_to_string(&manifest).unwrap(),
+            "kind: Pod\na: '$b'\n"
+        );
+    }
+}

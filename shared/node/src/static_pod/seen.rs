@@ -1,0 +1,339 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use cluster::kubernetes::pod_from_yaml;
+use diagnosis::model::RefusalId;
+use node_helper::{Kind, Outcome};
+
+use super::manifest::Manifest;
+use super::names;
+use super::own_api_server::{ApiServers, OwnApiServer, server_in};
+use crate::NodeError;
+use crate::transport::holders;
+use crate::transport::{HelperRunner, check};
+use crate::view::Obstacle;
+
+/// Longer files are no manifests of etcd.
+const MOST_BYTES: u64 = 1 << 18;
+
+/// The manifests of a node: the kubelet's, and what the tool keeps.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Manifests {
+    /// Files of the kubelet's folder that make etcd's pod, by file name; one is as it must be.
+    pub of_kubelet: Vec<(String, Manifest)>,
+    /// Kept from running.
+    pub stopped: Option<Manifest>,
+    /// The new one, not moved in yet.
+    pub staged: Option<Manifest>,
+    /// Paths of those that are kept for good, the newest last.
+    pub kept: Vec<String>,
+    /// The newest of these, read where there is no other.
+    pub last_kept: Option<Manifest>,
+    /// Whether a process of the tool holds the database.
+    pub is_held: bool,
+    /// What the node says of API servers.
+    pub api_servers: ApiServers,
+    /// What forbids the work.
+    pub obstacles: Vec<Obstacle>,
+}
+
+impl Manifests {
+    /// The one that runs, or would at the next start.
+    pub fn current(&self) -> Option<&Manifest> {
+        let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        of_kubelet
+            .or(self.staged.as_ref())
+            .or(self.stopped.as_ref())
+    }
+
+    /// What a new one is made from: never the new one itself, where there is an older one.
+    pub fn template(&self) -> Option<&Manifest> {
+        let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        of_kubelet
+            .or(self.stopped.as_ref())
+            .or(self.staged.as_ref())
+            .or(self.last_kept.as_ref())
+    }
+
+    /// The file name in the kubelet's folder.
+    pub fn file(&self) -> &str {
+        let first = self.of_kubelet.first();
+        first.map_or(names::FILE, |(file, _)| file)
+    }
+}
+
+/// Reads them.
+///
+/// # Errors
+/// The helper could not be run.
+pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
+    let words = [
+        &["stat", names::FOLDER][..],
+        &["tree", names::FOLDER, "--flat", "--if-there"],
+        &["tree", names::KEPT, "--flat", "--if-there"],
+        &holders::LOOK,
+    ];
+    let lines = check(runner.place(), runner.run(&words.join(&"--"), None).await?)?;
+    let mut found = Manifests {
+        is_held: holders::are_there(&lines),
+        ..Manifests::default()
+    };
+    let mut wanted: Vec<String> = Vec::new();
+    for line in &lines {
+        match line {
+            Outcome::Stat(stat)
+                if stat.kind != Kind::Folder
+                    || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
+            {
+                found.obstacles.push(odd_folder(runner.place(), stat.kind));
+            }
+            Outcome::Entry(stat)
+                if stat.kind == Kind::Symlink
+                    && in_folder(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
+            {
+                found.obstacles.push(linked(runner.place(), &stat.path));
+            }
+            Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MOST_BYTES => {
+                if in_folder(&stat.path).is_some_and(|name| !name.starts_with('.'))
+                    || stat.path == names::stopped()
+                    || stat.path == names::staged()
+                {
+                    wanted.push(stat.path.clone());
+                } else if names::is_kept(&stat.path) {
+                    found.kept.push(stat.path.clone());
+                }
+            }
+            _ => {}
+        }
+    }
+    found.kept.sort();
+    wanted.extend([names::KUBELET, names::HOSTS].map(str::to_owned));
+    let texts = texts(runner, &wanted).await?;
+    interpret(&mut found, runner.place(), texts);
+    if found.current().is_none()
+        && let Some(last) = found.kept.last()
+    {
+        let texts = self::texts(runner, std::slice::from_ref(last)).await?;
+        let text = texts.first().map(|(_, text)| text.as_str());
+        found.last_kept = text.and_then(Manifest::parse);
+    }
+    Ok(found)
+}
+
+/// The name of a file in the kubelet's folder.
+fn in_folder(path: &str) -> Option<&str> {
+    path.strip_prefix(names::FOLDER)?.strip_prefix('/')
+}
+
+/// The content of files; what goes away meanwhile is left out.
+async fn texts(
+    runner: &dyn HelperRunner,
+    paths: &[String],
+) -> Result<Vec<(String, String)>, NodeError> {
+    let commands: Vec<Vec<&str>> = paths
+        .iter()
+        .map(|path| vec!["read", path, "--if-there"])
+        .collect();
+    let lines = check(
+        runner.place(),
+        runner.run(&commands.join(&"--"), None).await?,
+    )?;
+    Ok(paths
+        .iter()
+        .filter_map(|path| {
+            let bytes = node_helper::read_content(&lines, path)?;
+            Some((path.clone(), String::from_utf8_lossy(&bytes).into_owned()))
+        })
+        .collect())
+}
+
+fn is_pod(text: &str) -> bool {
+    let spec = pod_from_yaml(text).and_then(|pod| pod.spec);
+    spec.is_some_and(|spec| !spec.containers.is_empty())
+}
+
+fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
+    let mut unreadable = Vec::new();
+    for (path, text) in texts {
+        if path == names::KUBELET {
+            found.api_servers.of_kubelet = server_in(&text);
+            continue;
+        }
+        if path == names::HOSTS {
+            found.api_servers.hosts = text;
+            continue;
+        }
+        let manifest = Manifest::parse(&text);
+        if path == names::stopped() {
+            found.stopped = manifest;
+        } else if path == names::staged() {
+            found.staged = manifest;
+        } else {
+            let name = path.rsplit('/').next().unwrap_or_default().to_owned();
+            match manifest {
+                Some(manifest) => found.of_kubelet.push((name, manifest)),
+                // A backup's pod, say, has a name like that, too.
+                None if name.starts_with("etcd") && (name == names::FILE || !is_pod(&text)) => {
+                    unreadable.push(name);
+                }
+                None => {
+                    if let Some(own) = OwnApiServer::parse(&text) {
+                        found.api_servers.own = own;
+                    }
+                }
+            }
+        }
+    }
+    // kubeadm's own name first; beside it only what makes the same pod or has the same data.
+    found
+        .of_kubelet
+        .sort_by_key(|(name, _)| (name != names::FILE, name.clone()));
+    // One that is kept from running is the true one: an etcd for the events may have its own beside it.
+    let kept = found.stopped.as_ref().or(found.staged.as_ref()).cloned();
+    let first = found.of_kubelet.first().map(|(_, first)| first.clone());
+    if let Some(first) = kept.or(first) {
+        let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
+        found.of_kubelet.retain(|(_, manifest)| {
+            manifest.etcd().name == first.etcd().name || data(manifest) == data(&first)
+        });
+    }
+    let extra: Vec<String> = found
+        .of_kubelet
+        .iter()
+        .skip(1)
+        .map(|(name, _)| name.clone())
+        .chain(unreadable)
+        .map(|name| format!("\"{}\"", names::of_kubelet(&name)))
+        .collect();
+    if !extra.is_empty() {
+        found.obstacles.push(Obstacle {
+            refusal: RefusalId::ExtraManifest,
+            sentence: format!(
+                "{place}: the static pod directory also contains {}",
+                extra.join(" and ")
+            ),
+            remedy: format!(
+                "move that to another directory, such as {}: the kubelet runs every file there \
+                 regardless of its extension, and this one would take the place of the replaced etcd",
+                names::ABOVE
+            ),
+        });
+    }
+    if found.stopped.is_some() && !found.of_kubelet.is_empty() {
+        found.obstacles.push(put_back(place));
+    }
+}
+
+/// Somebody put a manifest into the folder while the tool kept the member from running.
+pub fn put_back(place: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::ManifestEdited,
+        sentence: format!(
+            "{place}: someone has put a manifest into {} while \"{}\" is kept from running",
+            names::FOLDER,
+            names::stopped()
+        ),
+        remedy: "decide which of the two is right and move the other one away, then resume"
+            .to_owned(),
+    }
+}
+
+/// The kubelet follows it (k8s pkg/kubelet/config/file.go). Moved to another folder it may lead nowhere,
+/// and the file behind it may lie where nothing of it can be seen from here.
+fn linked(place: &str, path: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::ManifestFolder,
+        sentence: format!("{place}: \"{path}\" is a symbolic link"),
+        remedy:
+            "put the file itself in its place, as kubeadm does, or move the link to another directory \
+                 where it is not the manifest that runs"
+                .to_owned(),
+    }
+}
+
+fn odd_folder(place: &str, kind: Kind) -> Obstacle {
+    let what = match kind {
+        Kind::Absent => "is not there",
+        Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
+        _ => "is not a plain directory",
+    };
+    Obstacle {
+        refusal: RefusalId::ManifestFolder,
+        sentence: format!("{place}: {} {what}", names::FOLDER),
+        remedy: "make the kubelet's `staticPodPath` a plain directory, as kubeadm does".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const POD: &str = "kind: Pod\nmetadata: {name: etcd}\nspec:\n  containers:\n  - name: etcd\n    \
+                       command: [etcd, --data-dir=/d]\n";
+
+    fn of(files: &[(&str, &str)]) -> Manifests {
+        let mut found = Manifests::default();
+        let texts = files
+            .iter()
+            .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()));
+        interpret(&mut found, "here", texts.collect());
+        found
+    }
+
+    fn refusals(found: &Manifests) -> Vec<RefusalId> {
+        found.obstacles.iter().map(|o| o.refusal).collect()
+    }
+
+    #[test]
+    fn one_manifest_is_as_it_must_be_and_a_second_is_named() {
+        let file = |name: &str| names::of_kubelet(name);
+        let alone = of(&[
+            (&file("etcd.yaml"), POD),
+            (&file("kube-apiserver.yaml"), "kind: Pod\n"),
+        ]);
+        assert_eq!(refusals(&alone), []);
+        assert!(alone.current().is_some());
+        let two = of(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
+        assert_eq!(two.file(), "etcd.yaml");
+        assert_eq!(refusals(&two), [RefusalId::ExtraManifest]);
+        assert!(two.obstacles[0].sentence.contains("etcd.yaml.backup"));
+        let backup = POD
+            .replace("[etcd, --data-dir=/d]", "[backup]")
+            .replace("name: etcd", "name: backup");
+        let beside = of(&[
+            (&file("etcd-backup.yaml"), &backup),
+            (&file("etcd.yaml"), POD),
+        ]);
+        assert_eq!(refusals(&beside), []);
+        let back = of(&[(&file("etcd.yaml"), POD), (&names::stopped(), POD)]);
+        assert_eq!(refusals(&back), [RefusalId::ManifestEdited]);
+    }
+
+    #[test]
+    fn an_etcd_of_its_own_beside_it_is_nobodys_business() {
+        let events = POD.replace("name: etcd}", "name: etcd-events}");
+        let events = events.replace("/d", "/events");
+        let file = names::of_kubelet("etcd-events.yaml");
+        for own in [names::of_kubelet(names::FILE), names::stopped()] {
+            let found = of(&[(&own, POD), (&file, &events)]);
+            assert_eq!(refusals(&found), [], "{own}");
+            let data = found.current().unwrap().config().get("data-dir");
+            assert_eq!(data, Some("/d"));
+        }
+    }
+
+    #[test]
+    fn the_new_one_is_made_from_the_old() {
+        let found = of(&[
+            (&names::stopped(), POD),
+            (&names::staged(), &POD.replace("/d", "/new")),
+        ]);
+        assert_eq!(
+            found.current().unwrap().config().get("data-dir"),
+            Some("/new")
+        );
+        assert_eq!(
+            found.template().unwrap().config().get("data-dir"),
+            Some("/d")
+        );
+    }
+}

@@ -1,0 +1,323 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A member's manifests on a node whose files are held in memory: whoever works there may die between
+//! any two effects.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use cluster::kubernetes::EtcdPod;
+use node_helper::Outcome;
+
+use super::names;
+use super::node::StaticPodNode;
+use super::own_api_server::ApiServers;
+use super::pod_watch::PodWatch;
+use crate::transport::{HelperRunner, holders};
+use crate::view::Obstacle;
+use crate::words::is_new;
+use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
+
+const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
+                   - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \
+                   volumeMounts:\n    - mountPath: /var/lib/etcd\n      name: data\n  volumes:\n  \
+                   - name: data\n    hostPath:\n      path: /var/lib/etcd\n";
+const STAMP: &str = "20261122T101530Z";
+const CONTENT: &str = "/content";
+const DATABASE: &str = "/var/lib/etcd/member/snap/db";
+
+/// The node, which outlives whoever works on it.
+#[derive(Default)]
+struct Disk {
+    files: RefCell<BTreeMap<String, String>>,
+    /// Whether a process of the tool holds the database.
+    is_held: Cell<bool>,
+}
+
+impl Disk {
+    fn new() -> Rc<Self> {
+        let disk = Self::default();
+        disk.put(&manifest(), OLD);
+        Rc::new(disk)
+    }
+
+    fn put(&self, path: &str, text: &str) {
+        let mut files = self.files.borrow_mut();
+        files.insert(path.to_owned(), text.to_owned());
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.files.borrow().keys().cloned().collect()
+    }
+
+    /// What the helper program does with one command, in its own words.
+    fn run(&self, words: &[&str]) -> String {
+        let mut files = self.files.borrow_mut();
+        let failed = |errno: i32| {
+            let did = words[0];
+            format!(r#"{{"did":"{did}","path":"","ok":false,"tried":"{did}","errno":{errno}}}"#)
+        };
+        match *words {
+            ["stat", path] => {
+                let kind = if path == names::FOLDER {
+                    "folder"
+                } else if files.contains_key(path) {
+                    "file"
+                } else {
+                    "absent"
+                };
+                format!(r#"{{"did":"stat","path":"{path}","kind":"{kind}","ok":true}}"#)
+            }
+            ["tree", folder, ..] => {
+                let within = |path: &&String| path.starts_with(&format!("{folder}/"));
+                let entry = |path| format!(r#"{{"did":"entry","path":"{path}","kind":"file"}}"#);
+                let entries: Vec<String> = files.keys().filter(within).map(entry).collect();
+                entries.join("\n")
+            }
+            ["read", path, ..] => match files.get(path) {
+                Some(text) => {
+                    let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+                    let bytes = text.len();
+                    format!(
+                        "{{\"did\":\"part\",\"path\":\"{path}\",\"hex\":\"{hex}\"}}\n\
+                         {{\"did\":\"read\",\"path\":\"{path}\",\"ok\":true,\"bytes\":{bytes}}}"
+                    )
+                }
+                None => {
+                    format!(r#"{{"did":"read","path":"{path}","ok":true,"bytes":0,"absent":true}}"#)
+                }
+            },
+            ["mkdir", path] => {
+                format!(r#"{{"did":"mkdir","path":"{path}","ok":true,"made":true}}"#)
+            }
+            ["rename", _, to] if files.contains_key(to) => failed(17),
+            ["rename", from, to] => match files.remove(from) {
+                Some(text) => {
+                    files.insert(to.to_owned(), text);
+                    format!(r#"{{"did":"rename","from":"{from}","to":"{to}","ok":true}}"#)
+                }
+                None => failed(2),
+            },
+            ["write", path, "--from", CONTENT, ..] => {
+                let text = files.get(CONTENT).cloned().unwrap();
+                files.insert(path.to_owned(), text);
+                format!(r#"{{"did":"write","path":"{path}","ok":true,"bytes":1}}"#)
+            }
+            ["lock", path, "--test"] => {
+                if self.is_held.get() {
+                    failed(11).replace("\"errno\"", "\"held_by_another\":true,\"errno\"")
+                } else {
+                    format!(r#"{{"did":"lock","path":"{path}","ok":true}}"#)
+                }
+            }
+            ["holders", .., last] => {
+                let found = u8::from(self.is_held.get());
+                if last == "--end" {
+                    self.is_held.set(false);
+                }
+                format!(r#"{{"did":"holders","ok":true,"found":{found}}}"#)
+            }
+            _ => panic!("{words:?}"),
+        }
+    }
+}
+
+/// Somebody who works there and dies after so many effects.
+struct TestRunner {
+    disk: Rc<Disk>,
+    left: Cell<usize>,
+}
+
+impl TestRunner {
+    fn dies(&self, command: &[&str]) -> bool {
+        let changes = ["mkdir", "rename", "write"].contains(&command[0]);
+        if !changes && !command.contains(&"--end") {
+            return false;
+        }
+        let left = self.left.get();
+        self.left.set(left.saturating_sub(1));
+        left == 0
+    }
+}
+
+#[async_trait(?Send)]
+impl HelperRunner for TestRunner {
+    fn place(&self) -> &str {
+        "here"
+    }
+
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        if let Some(bytes) = content {
+            self.disk.put(CONTENT, std::str::from_utf8(bytes).unwrap());
+        }
+        let mut said = String::new();
+        for command in words.split(|word| *word == "--") {
+            if self.dies(command) {
+                return Err(NodeError::Stopped);
+            }
+            let lines = self.disk.run(command);
+            said.push_str(&format!("{lines}\n"));
+            if lines.contains("\"ok\":false") {
+                break;
+            }
+        }
+        Ok(node_helper::parse(&said).unwrap())
+    }
+
+    fn content_path(&self) -> &str {
+        CONTENT
+    }
+
+    async fn program_version(&self, _: &str) -> Result<String, NodeError> {
+        Ok(String::new())
+    }
+
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
+        let said = node_helper::parse(&self.disk.run(&test)).unwrap();
+        if matches!(said[..], [Outcome::Lock { .. }]) {
+            self.disk.is_held.set(true);
+        }
+        Ok(said)
+    }
+
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        holders::run(self).await
+    }
+
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        holders::end(self).await
+    }
+}
+
+/// A kubelet that is done at once.
+struct Quick;
+
+#[async_trait(?Send)]
+impl PodWatch for Quick {
+    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+        Err("it is NotReady".to_owned())
+    }
+
+    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+        Ok(None)
+    }
+
+    async fn log(&self, _: u32) -> Result<Vec<String>, NodeError> {
+        Ok(Vec::new())
+    }
+
+    async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
+        None
+    }
+}
+
+fn saved() -> MemberDefinition {
+    MemberDefinition {
+        name: names::FILE.to_owned(),
+        ..MemberDefinition::default()
+    }
+}
+
+fn manifest() -> String {
+    names::of_kubelet(names::FILE)
+}
+
+fn node(disk: &Rc<Disk>, effects: usize) -> StaticPodNode {
+    let runner = TestRunner {
+        disk: Rc::clone(disk),
+        left: Cell::new(effects),
+    };
+    StaticPodNode::new("n1", Box::new(runner), Box::new(Quick), None)
+}
+
+fn new_start() -> NewStart {
+    NewStart {
+        initial_cluster: "n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380".to_owned(),
+        removed: Vec::new(),
+    }
+}
+
+/// Stops and re-creates, each where it is not done.
+async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
+    let new = new_start();
+    let seen = node.manifests().await?;
+    let runs = seen.of_kubelet.first();
+    if runs.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &new)) {
+        return Ok(());
+    }
+    if !seen.is_held && seen.staged.is_none() {
+        node.stop().await?;
+    }
+    node.write_start(&new, STAMP).await?;
+    node.start(&saved()).await
+}
+
+#[tokio::test]
+async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work() {
+    let mut deaths = 0;
+    for effects in 0.. {
+        let disk = Disk::new();
+        disk.put(DATABASE, "data");
+        if replace(&node(&disk, effects)).await.is_ok() {
+            break;
+        }
+        deaths += 1;
+        replace(&node(&disk, usize::MAX)).await.unwrap();
+        let seen = node(&disk, usize::MAX).manifests().await.unwrap();
+        assert!(seen.obstacles.is_empty(), "{effects}: {:?}", seen.obstacles);
+        let (_, current) = seen.of_kubelet.first().unwrap();
+        assert!(is_new(&current.config().flags, &new_start()), "{effects}");
+        assert!(!seen.is_held, "{effects}");
+        // Nothing but the new one and, for good, the old one.
+        let kept = names::kept(STAMP);
+        let wanted = [CONTENT, &kept, &manifest(), DATABASE].map(str::to_owned);
+        assert_eq!(disk.names(), wanted, "{effects}");
+        assert_eq!(disk.files.borrow()[&kept], OLD, "{effects}");
+    }
+    assert!(deaths >= 6, "{deaths}");
+}
+
+#[tokio::test]
+async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
+    let disk = Disk::new();
+    disk.put(DATABASE, "data");
+    disk.is_held.set(true);
+    let began = Instant::now();
+    node(&disk, usize::MAX).stop().await.unwrap();
+    assert!(began.elapsed() < Duration::from_secs(10));
+    assert!(disk.is_held.get());
+}
+
+/// It would run with the old settings and without data: a new cluster, before which an API server stands.
+#[tokio::test]
+async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
+    let disk = Disk::new();
+    let node = node(&disk, usize::MAX);
+    node.stop().await.unwrap();
+    node.write_start(&new_start(), STAMP).await.unwrap();
+    disk.put(&manifest(), OLD);
+    let refused = node.start(&saved()).await.unwrap_err();
+    assert!(refused.to_string().contains("someone has put a manifest"));
+    assert_eq!(disk.files.borrow()[&manifest()], OLD);
+}
+
+#[tokio::test]
+async fn a_node_that_has_not_recovered_is_reported() {
+    let disk = Disk::new();
+    let node = node(&disk, usize::MAX);
+    let stop = base::stop_flag::StopFlag::default();
+    stop.stop();
+    assert_eq!(node.wait_ready(&stop).await, None, "it has no API server");
+    let api_server = "kind: Pod\nmetadata: {name: api}\nspec:\n  containers:\n  - name: api\n    \
+                      command: [kube-apiserver, --advertise-address=10.0.0.1]\n";
+    disk.put(&names::of_kubelet("kube-apiserver.yaml"), api_server);
+    let warning = node.wait_ready(&stop).await.unwrap().unwrap_err();
+    assert!(
+        warning.contains("n1 has not recovered yet: it is NotReady"),
+        "{warning}"
+    );
+}

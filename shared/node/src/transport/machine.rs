@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::machine::{HELPER_INPUT, Machine};
+use node_helper::Outcome;
+
+use super::holders;
+use super::runner::HelperRunner;
+use crate::NodeError;
+
+/// Most commands take milliseconds, but walking a large directory on a slow disk does not.
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// Runs the helper directly on a machine: this one, or one reached over ssh.
+pub struct MachineRunner {
+    /// What and where, for messages.
+    pub place: String,
+    pub machine: Arc<dyn Machine>,
+}
+
+impl MachineRunner {
+    fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
+        NodeError::Unexpected {
+            place: self.place.clone(),
+            why: why.to_string(),
+        }
+    }
+
+    async fn call<T>(&self, call: impl Future<Output = io::Result<T>>) -> Result<T, NodeError> {
+        let result = tokio::time::timeout(DEADLINE, call).await;
+        self.machine
+            .check_connection()
+            .map_err(NodeError::of_machine)?;
+        result
+            .map_err(|_| self.unexpected("the node helper timed out"))?
+            .map_err(|error| self.unexpected(error))
+    }
+
+    fn parse(&self, text: &str) -> Result<Vec<Outcome>, NodeError> {
+        let lines = node_helper::parse(text).map_err(|error| self.unexpected(error))?;
+        if lines.is_empty() {
+            return Err(self.unexpected("the node helper could not run"));
+        }
+        Ok(lines)
+    }
+}
+
+#[async_trait(?Send)]
+impl HelperRunner for MachineRunner {
+    fn place(&self) -> &str {
+        &self.place
+    }
+
+    async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
+        // If the directory is missing, the helper reports that later.
+        let real = self.call(async { Ok(self.machine.real_path(folder).await) });
+        Ok(real.await?.unwrap_or_else(|_| folder.to_owned()))
+    }
+
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let helper = self.machine.run_helper(words, content.unwrap_or_default());
+        let output = self.call(helper).await?;
+        if output.code.is_none() {
+            return Err(self.unexpected("the node helper was killed"));
+        }
+        self.parse(&String::from_utf8_lossy(&output.stdout))
+    }
+
+    fn content_path(&self) -> &str {
+        HELPER_INPUT
+    }
+
+    /// The binary is inside an image, so the version is taken from the log instead.
+    async fn program_version(&self, _: &str) -> Result<String, NodeError> {
+        Ok(String::new())
+    }
+
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        if self.holder_runs().await? {
+            return Ok(Vec::new());
+        }
+        self.parse(&self.call(self.machine.detach_helper(words)).await?)
+    }
+
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        holders::run(self).await
+    }
+
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        holders::end(self).await
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::fs::{self, File};
+
+    use super::*;
+    use crate::data::{self, Places};
+
+    #[tokio::test]
+    async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {
+        let machine = Arc::new(cluster::machine::LocalMachine::new(Default::default()));
+        let runner = MachineRunner {
+            place: "here".to_owned(),
+            machine,
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let places = Places {
+            is_nested: false,
+            data_dir: folder.path().display().to_string(),
+            wal_dir: None,
+            certificates: Vec::new(),
+            tls_files: Vec::new(),
+            aside: None,
+        };
+        let database = folder.path().join("member/snap/db");
+        fs::create_dir_all(database.parent().unwrap()).unwrap();
+        let held = File::create(&database).unwrap();
+        held.try_lock().unwrap();
+        let refused = data::hold(&runner, &places).await.unwrap_err();
+        assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
+        held.unlock().unwrap();
+        data::hold(&runner, &places).await.unwrap();
+        assert!(held.try_lock().is_err());
+        runner.end_holder().await.unwrap();
+        held.try_lock().unwrap();
+
+        // Content goes into a file beside, whole.
+        let file = folder.path().join("f").display().to_string();
+        let words = ["write", &file, "--from", runner.content_path()];
+        for content in ["a longer text", "short"] {
+            runner.run(&words, Some(content.as_bytes())).await.unwrap();
+            assert_eq!(fs::read_to_string(&file).unwrap(), content);
+        }
+    }
+}

@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::{Explain as _, ShownError};
+use cluster::kubernetes::KubeTarget;
+use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use diagnosis::model::Refusal;
+use jiff::Timestamp;
+use node_helper::Outcome;
+
+use super::holders;
+use super::runner::HelperRunner;
+use crate::NodeError;
+
+/// Where the helpers are made.
+const NAMESPACE: &str = "kube-system";
+/// Where content to be written lies in the pod's own file system.
+const CONTENT: &str = "/.kubectl-etcd-content";
+/// A look or a rename takes milliseconds; walking a huge folder or a slow disk takes longer.
+const DEADLINE: Duration = Duration::from_secs(120);
+/// How often a look is tried before it is waited for.
+const LOOKS: u32 = 2;
+/// How long a look may take at first.
+const LOOK_DEADLINE: Duration = Duration::from_secs(15);
+/// Commands that change nothing, or nothing more when they are given again.
+const LOOKING: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
+/// A helper that nobody removes ends itself after this long; one that is gone is made again.
+const LIFE_SECONDS: u64 = 3600;
+
+/// Runs the helper in pods that are pinned to the node.
+pub struct PodRunner {
+    /// The API server.
+    pub target: Arc<KubeTarget>,
+    /// What and where, for messages.
+    pub place: String,
+    /// The node.
+    pub node: String,
+    /// The run, for names and labels.
+    pub run: String,
+    /// An image; nothing of it is run but `etcd --version`.
+    pub image: String,
+    /// Whether the user named it, so that it may be pulled.
+    pub may_pull: bool,
+    /// The program.
+    pub program: Vec<u8>,
+    /// Folders of the node that are at hand.
+    pub folders: RefCell<BTreeSet<String>>,
+    /// Directories that are created on the node if they are missing.
+    pub own_directories: Vec<String>,
+    /// Files of the node that are only read.
+    pub files: Vec<String>,
+    /// Makes the pod's name unique to this command.
+    pub created: Timestamp,
+}
+
+impl PodRunner {
+    fn spec(&self, name: String, words: &[&str], deadline_seconds: Option<u64>) -> HelperPodSpec {
+        HelperPodSpec {
+            namespace: NAMESPACE.to_owned(),
+            config_map: name.clone(),
+            name,
+            node: self.node.clone(),
+            image: self.image.clone(),
+            may_pull: self.may_pull,
+            run: self.run.clone(),
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            folders: self.folders.borrow().iter().cloned().collect(),
+            own_directories: self.own_directories.clone(),
+            files: self.files.clone(),
+            sees_processes: true,
+            deadline_seconds,
+        }
+    }
+
+    fn name(&self) -> String {
+        name(&self.run, &self.folders.borrow(), self.created)
+    }
+
+    fn holder(&self) -> String {
+        format!("kubectl-etcd-lock-{}", safe_name(&self.node))
+    }
+
+    /// The pod beside whose first process the commands are run; made where it does not run.
+    async fn pod(&self) -> Result<HelperPod, NodeError> {
+        let spec = self.spec(self.name(), &["wait"], Some(LIFE_SECONDS));
+        Ok(HelperPod::start(&self.target, &spec, &self.program).await?)
+    }
+}
+
+#[async_trait(?Send)]
+impl HelperRunner for PodRunner {
+    fn place(&self) -> &str {
+        &self.place
+    }
+
+    fn image(&self) -> Option<&str> {
+        Some(&self.image)
+    }
+
+    fn has_separate_mounts(&self) -> bool {
+        true
+    }
+
+    async fn mount(&self, folders: &[String]) -> Result<(), NodeError> {
+        let mut wanted = self.folders.borrow().clone();
+        add(&mut wanted, folders);
+        if wanted == *self.folders.borrow() {
+            return Ok(());
+        }
+        let old = self.name();
+        HelperPod::remove_named(&self.target, NAMESPACE, &old, &self.node).await?;
+        self.folders.replace(wanted);
+        Ok(())
+    }
+
+    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let pod = self.pod().await?;
+        let content = content.map(|bytes| (CONTENT, bytes));
+        // An exec through an API server that just goes away is never answered: what only looks
+        // is asked again instead of waited for.
+        let mut tries = if only_looks(words) { LOOKS } else { 0 };
+        while tries > 0 {
+            tries -= 1;
+            match pod.run(words, content, LOOK_DEADLINE).await {
+                Err(error) if error.is_unanswered() => {}
+                answer => return Ok(answer?),
+            }
+        }
+        Ok(pod.run(words, content, DEADLINE).await?)
+    }
+
+    fn content_path(&self) -> &str {
+        CONTENT
+    }
+
+    async fn program_version(&self, program: &str) -> Result<String, NodeError> {
+        let pod = self.pod().await?;
+        let words = [program, "--version"];
+        let output = pod.exec_patiently(&words, None, DEADLINE).await?;
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        if self.holder_runs().await? {
+            return Ok(Vec::new());
+        }
+        self.end_holder().await?;
+        let spec = self.spec(self.holder(), words, None);
+        match HelperPod::start(&self.target, &spec, &self.program).await {
+            Ok(pod) => {
+                // It outlives this program, and the next one finds it by its name.
+                pod.keep();
+                Ok(pod.first_words().await?)
+            }
+            // It said no and ended; asked in the other pod, the helper says why.
+            Err(HelperPodError::Ended { .. }) => {
+                let mut test = words.to_vec();
+                test.push("--test");
+                let said = self.run(&test, None).await?;
+                // Free by now: to be tried again.
+                let free = matches!(said.first(), Some(Outcome::Lock { .. }));
+                Ok(if free { Vec::new() } else { said })
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn holder_runs(&self) -> Result<bool, NodeError> {
+        holders::run(self).await
+    }
+
+    async fn end_holder(&self) -> Result<(), NodeError> {
+        holders::end(self).await?;
+        // Of one that has ended the object is left.
+        let holder = self.holder();
+        Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
+    }
+}
+
+/// The name of a helper pod. Commands never share a pod, because each removes its own when it exits,
+/// and `plan` in a second terminal uses the id of the run in progress.
+fn name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
+    let mut hasher = DefaultHasher::new();
+    (folders, created).hash(&mut hasher);
+    let both = hasher.finish() & 0xffff_ffff;
+    format!("kubectl-etcd-{}-{both:08x}", safe_name(run))
+}
+
+/// Adds folders that are not within one of them already.
+pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
+    for folder in folders {
+        let is_within = |known: &String| {
+            let rest = folder.strip_prefix(known.trim_end_matches('/'));
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        if !all.iter().any(is_within) {
+            all.insert(folder.clone());
+        }
+    }
+}
+
+/// Whether every command among the words changes nothing that lasts.
+fn only_looks(words: &[&str]) -> bool {
+    words
+        .split(|word| *word == "--")
+        .all(|command| command.first().is_some_and(|name| LOOKING.contains(name)))
+}
+
+impl From<HelperPodError> for NodeError {
+    fn from(error: HelperPodError) -> Self {
+        match error.refusal_id() {
+            Some(id) => Self::Refused(Box::new(Refusal::new(
+                id,
+                error.to_string(),
+                error.hint().unwrap_or_default(),
+            ))),
+            None => Self::Access(Box::new(ShownError::from(error))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_helper_with_other_folders_or_of_another_command_has_another_name() {
+        let folders = |all: &[&str]| all.iter().map(|path| (*path).to_owned()).collect();
+        let of = |all: &[&str], created: Timestamp| name("R 1", &folders(all), created);
+        let usual = of(&["/a"], Timestamp::MIN);
+        assert!(usual.starts_with("kubectl-etcd-r-1-"), "{usual}");
+        assert_eq!(usual, of(&["/a"], Timestamp::MIN));
+        assert_ne!(usual, of(&["/a", "/b"], Timestamp::MIN));
+        assert_ne!(usual, of(&["/a"], Timestamp::MAX));
+    }
+}
