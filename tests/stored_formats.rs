@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
 use diagnosis::model::MetricSample;
+use engine::journal::{Entry, JOURNAL, Outcome, definition_in, load_all};
 use node::view::{LockHolder, MemberDefinition, RunRecord};
-use replacement::journal::{Entry, JOURNAL, Outcome, definition_in, load_all};
 use serde_json::Value;
 
 fn fixture(name: &str) -> PathBuf {
@@ -95,6 +95,7 @@ fn the_journal_of_a_recovery_is_read() {
     for line in read(run.folder.join(JOURNAL)).lines() {
         parse_whole::<Entry>(line);
     }
-    assert_eq!(run.step_name().as_deref(), Some("unlock"));
+    assert_eq!(run.operation, engine::Kind::Recover);
+    assert_eq!(run.recovery_step, Some(engine::StepId::Unlock));
     assert_eq!(run.outcome, Some(Outcome::Recovered));
 }

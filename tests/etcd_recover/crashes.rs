@@ -151,7 +151,7 @@ pub fn killed_at_every_step() {
         step("join", false),
     ]);
     let joins = ["lock", "add", "recreate", "wait", "verify"];
-    marks.extend(joins.map(|name| format!(r#""event":"step","step":"{name}""#)));
+    marks.extend(joins.map(|name| step(name, false)));
     marks.extend([
         r#""outcome":"replaced""#.to_owned(),
         step("join", true),

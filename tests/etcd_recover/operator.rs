@@ -157,7 +157,8 @@ fn journals(path: &Path) -> String {
 
 /// The journal's mark for the beginning or the end of a step.
 pub fn step(name: &str, done: bool) -> String {
-    format!(r#""step":"{name}","done":{done}"#)
+    let event = if done { "done" } else { "step" };
+    format!(r#""event":"{event}","step":"{name}""#)
 }
 
 /// The flag that supplies a restore tool, which etcd 3.4.23 lacks.

@@ -7,9 +7,9 @@
 use std::fs;
 use std::process::Command;
 
+use diagnosis::model::RefusalId;
 use lab::fault::Fault;
 use lab::{LabSpec, PATIENCE, until};
-use replacement::refusals::RefusalId;
 
 use crate::stand::Stand;
 

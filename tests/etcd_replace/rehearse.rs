@@ -97,7 +97,7 @@ fn with_no_cluster_at_all_it_shows_the_whole_replacement_and_leaves_nothing() {
 
     // It is no replacement of the user's.
     let history = stand.plain(&["history"]);
-    assert!(history.stderr.contains("no replacement"), "{history:?}");
+    assert!(history.stderr.contains("no run"), "{history:?}");
     let folders = stand.state.path().join("state/kubectl-etcd/rehearsals");
     assert_eq!(std::fs::read_dir(folders).unwrap().count(), 0);
     stand.lab.only_looked();

@@ -6,13 +6,11 @@ mod app;
 mod args;
 mod commands;
 mod completion;
-mod exit;
-mod finish;
-mod interrupt;
+mod helpers;
 mod overrides;
-mod plain;
-mod recovery_text;
 mod rehearsal;
 mod show;
+
+use engine::exit;
 
 pub use app::{NAMES, command, run};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use clap::Args;
-use replacement::refusals::RefusalId;
+use diagnosis::model::RefusalId;
 
 /// One flag for each refusal that a person may overrule; there is no flag for all of them.
 #[derive(Args, Clone, Debug, Default)]

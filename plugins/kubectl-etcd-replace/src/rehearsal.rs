@@ -6,24 +6,21 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use ::rehearsal::{
+    ClusterSpec, Directory, Rehearsal, RehearsalOptions, Report, leftovers, new_id,
+    remove as remove_all, remove_by_hand, stay_down,
+};
 use base::error::ShownError;
-use cli::invocation::in_own_words;
 use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::DockerHostArg;
 use containers::docker::Engine;
-use recovery::{Choices, Recovery};
-use replacement::plan::plan;
-use replacement::rehearse::{
-    Folder, Likeness, Rehearsal, Report, Wishes, leftovers, new_id, remove as remove_all,
-    remove_by_hand, stay_down,
-};
-use replacement::run::{Context, Ended, StopFlag, execute};
-use replacement::session::Opened;
-use replacement::steps::StepFailure;
+use engine::run::execute;
+use engine::{Operation, Plan, output};
+use operations::recover::{Choices, Recovery};
+use operations::replace::Replacement;
 
 use crate::exit;
-use crate::recovery_text;
 use crate::show::{self, Format};
 
 /// Where a rehearsal is held and how it is shown.
@@ -45,14 +42,18 @@ pub struct Stage {
 }
 
 /// Holds a rehearsal; returns the exit code.
-pub async fn hold(stage: &Stage, like: Likeness, wishes: Wishes) -> Result<u8, ShownError> {
+pub async fn hold(
+    stage: &Stage,
+    like: ClusterSpec,
+    options: RehearsalOptions,
+) -> Result<u8, ShownError> {
     let printer = stage.printer;
     // Asked first: without an engine nothing is made.
     sweep(stage).await?;
     let id = new_id();
-    let folder = Folder::make(&stage.root, &id, stage.engine.host())?;
+    let folder = Directory::make(&stage.root, &id, stage.engine.host())?;
     let held = tokio::select! {
-        held = act(stage, &folder, &id, like, wishes) => Some(held),
+        held = act(stage, &folder, &id, like, options) => Some(held),
         () = stopped() => None,
     };
     let code = match &held {
@@ -101,98 +102,60 @@ enum Act {
 
 async fn act(
     stage: &Stage,
-    folder: &Folder,
+    folder: &Directory,
     id: &str,
-    like: Likeness,
-    wishes: Wishes,
+    like: ClusterSpec,
+    options: RehearsalOptions,
 ) -> Result<Act, ShownError> {
     let printer = stage.printer;
     let on = (&stage.engine, stage.address.clone());
-    let lost_quorum = wishes.lost_quorum;
-    let rehearsal = Rehearsal::prepare(folder, id, on, like, wishes, printer).await?;
+    let lost_quorum = options.lost_quorum;
+    let rehearsal = Rehearsal::prepare(folder, id, on, like, options, printer).await?;
     if lost_quorum {
         return Box::pin(recover(stage, &rehearsal)).await.map(Act::Ended);
     }
     let began = Instant::now();
-    let session = match rehearsal.open().await? {
-        Opened::Ready(session) => session,
-        Opened::Refused(refusal) => {
-            show::refusals(printer, &[refusal]);
-            return Ok(Act::Ended(exit::REFUSED));
-        }
-    };
-    let plan = plan(
-        &session.state,
-        &session.facts,
-        &session.options,
-        session.node.as_ref(),
-    );
-    if stage.output == Format::Text {
-        printer.data(&in_own_words(&show::plan_text(&plan, printer)));
-    }
-    show::refusals(printer, &plan.refusals);
-    if plan.is_refused() {
-        return Ok(Act::Ended(exit::REFUSED));
-    }
-    let member = rehearsal.member();
-    let done = session
-        .with_context(
-            printer,
-            &member,
-            StopFlag::default(),
-            async |context: &mut Context<'_>| execute(context).await,
-        )
-        .await?;
-    match done {
-        Ok(()) => Ok(Act::Played(Box::new(
-            rehearsal.report(&session, began.elapsed())?,
-        ))),
-        Err(ended) => failed(printer, ended),
-    }
+    let mut replacement =
+        Replacement::open(rehearsal.environment(printer), &rehearsal.member()).await?;
+    Ok(match run(stage, &mut replacement).await {
+        Ok(_) => Act::Played(Box::new(
+            rehearsal.report(&replacement.context.run(), began.elapsed())?,
+        )),
+        Err(code) => Act::Ended(code),
+    })
 }
 
 async fn recover(stage: &Stage, rehearsal: &Rehearsal) -> Result<u8, ShownError> {
-    let (printer, (options, settings)) = (stage.printer, rehearsal.access());
+    let (printer, began) = (stage.printer, Instant::now());
     let choices = Choices {
         etcdutl: stage.etcdutl.clone(),
         ..Choices::default()
     };
-    let mut recovery = Recovery::new(choices, options, settings, printer).await?;
-    let plan = recovery.plan().await?;
-    if stage.output == Format::Text {
-        printer.text(&recovery_text::plan(&plan, printer));
-    }
-    let report = match recovery.execute(&plan).await {
+    let mut recovery = Recovery::open(rehearsal.environment(printer), choices).await?;
+    let mut report = match run(stage, &mut recovery).await {
         Ok(report) => report,
-        Err(failure) => return Ok(recovery_text::failure(failure, printer)),
+        Err(code) => return Ok(code),
     };
     let keys = rehearsal.verify_writes().await?;
-    match stage.output {
-        Format::Text => printer.text(&format!(
-            "{}\n\nAll {keys} acknowledged keys were found in the recovered cluster.",
-            recovery_text::summary(&report)
-        )),
-        format => show::data(printer, format, &report)?,
-    }
+    report.next = vec![format!(
+        "All {keys} acknowledged keys were found in the recovered cluster."
+    )];
+    output::report(printer, stage.output, &report, began.elapsed())?;
     Ok(exit::DONE)
 }
 
-fn failed(printer: Printer, ended: Ended) -> Result<Act, ShownError> {
-    match ended.failure {
-        StepFailure::Refused(refusals) => {
-            show::refusals(printer, &refusals);
-            Ok(Act::Ended(exit::REFUSED))
-        }
-        StepFailure::Failed(error) | StepFailure::LockLost(error) => {
-            let step = ended.step;
-            let mut shown = ShownError::failed(format!("{step}: {}", error.message()));
-            for cause in error.causes() {
-                shown = shown.caused_by(cause);
-            }
-            Err(shown)
-        }
-        StepFailure::Stopped => Ok(Act::Ended(exit::STOPPED)),
+/// Runs an operation without a confirmation and without advice on resuming it. The error is the exit code.
+async fn run(stage: &Stage, operation: &mut impl Operation) -> Result<engine::Report, u8> {
+    let plan = Plan::of(operation);
+    if stage.output == Format::Text {
+        output::plan(stage.printer, &plan);
     }
+    output::refusals(stage.printer, &plan.summary.refusals);
+    if plan.is_refused() {
+        return Err(exit::REFUSED);
+    }
+    let result = execute(operation).await;
+    result.map_err(|halt| halt.print(operation.context()))
 }
 
 /// Removes what killed rehearsals left, after saying so.
@@ -201,7 +164,7 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
     let found = leftovers(engine, &stage.root).await?;
     for id in found.ended {
         // It may have been taken by another process meanwhile.
-        let Ok(folder) = Folder::take(&stage.root, &id) else {
+        let Ok(folder) = Directory::take(&stage.root, &id) else {
             continue;
         };
         printer.warning(&format!(
@@ -227,9 +190,9 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
     Ok(())
 }
 
-async fn tear_down(stage: &Stage, folder: Folder, id: &str) -> Result<(), ShownError> {
+async fn tear_down(stage: &Stage, folder: Directory, id: &str) -> Result<(), ShownError> {
     // A helper container that is still running keeps its volume in use.
-    crate::interrupt::tidy_up(stage.printer).await;
+    crate::helpers::remove_helpers(stage.printer).await;
     let removed = remove_all(&stage.engine, id).await?;
     folder.remove()?;
     if removed.count() > 0 {
@@ -267,7 +230,7 @@ pub async fn remove(
             error.hinted(format!("kept are: {}", known.join(", ")))
         });
     }
-    let folder = Folder::take(root, id)?;
+    let folder = Directory::take(root, id)?;
     let removed = remove_all(engine, id).await?;
     folder.remove()?;
     printer.data(&format!("removed the rehearsal {id}: {removed}"));

@@ -99,6 +99,13 @@ impl ShownError {
         self
     }
 
+    /// Puts the name of the failed step in front of the sentence.
+    #[must_use]
+    pub fn prefixed(mut self, step: impl fmt::Display) -> Self {
+        self.message = format!("{step}: {}", self.message);
+        self
+    }
+
     /// The kind, hence the exit code.
     pub fn kind(&self) -> Kind {
         self.kind

@@ -24,9 +24,30 @@ pub fn fatal_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String
     lines.filter(says_why).last().map(str::to_owned)
 }
 
+/// The message of a log line, without the JSON around it and without the stack trace.
+pub fn log_message(line: &str) -> String {
+    let start = line.find("{\"").unwrap_or(line.len());
+    let fields: serde_json::Value = serde_json::from_str(&line[start..]).unwrap_or_default();
+    match (fields["msg"].as_str(), fields["error"].as_str()) {
+        (Some(message), Some(error)) => format!("{message}: {error}"),
+        (Some(message), None) => message.to_owned(),
+        (None, _) => line.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_json_line_is_reduced_to_its_message_and_error() {
+        let line = r#"{"level":"fatal","msg":"discovery failed","error":"open /k: no such file","stacktrace":"main.main"}"#;
+        assert_eq!(log_message(line), "discovery failed: open /k: no such file");
+        assert_eq!(log_message(r#"etcd[7]: {"msg":"closed"}"#), "closed");
+        for other in ["panic: freepages", r#"{"msg":"cut off"#, ""] {
+            assert_eq!(log_message(other), other);
+        }
+    }
 
     #[test]
     fn the_line_that_says_why_comes_before_the_last() {

@@ -22,7 +22,7 @@ mod words;
 pub use data::Places;
 pub use data::names::{LOCK_FILE, RECORD_FILE, RECOVERY_DIRECTORY};
 pub use error::NodeError;
-pub use fatal_line::fatal_line;
+pub use fatal_line::{fatal_line, log_message};
 pub use kind::{NodeKind, NodeRequest};
 pub use kinds::{KINDS, Opened, open};
 pub use manager::{Leftover, LeftoverKind, MemberManager, NewStart, NodeStep, Watch};

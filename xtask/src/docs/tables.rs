@@ -11,7 +11,10 @@ pub fn pages() -> [Page; 3] {
     [
         ("rules.md", rules()),
         ("replace-refusals.md", refusals()),
-        ("replace-start-table.md", replacement::start::markdown()),
+        (
+            "replace-start-table.md",
+            operations::replace::start::markdown(),
+        ),
     ]
     .map(|(name, text)| Page::new("docs/reference", name, text))
 }

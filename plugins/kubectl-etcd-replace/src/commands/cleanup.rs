@@ -5,15 +5,14 @@ use std::io::{self, IsTerminal as _};
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
+use diagnosis::model::{Refusal, RefusalId};
+use engine::interrupt::{read_line, unless_stopped};
+use engine::journal::{Run, load_all};
 use node::Leftover;
-use replacement::journal::{Run, load_all};
-use replacement::refusals::{Refusal, RefusalId};
-use replacement::session::{Opened, Session};
+use operations::replace::Replacement;
 
-use crate::args::ReplaceArgs;
-use crate::exit;
-use crate::interrupt::{typed, unless_stopped};
-use crate::show;
+use crate::args::{ReplaceArgs, open};
+use crate::{exit, show};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,32 +30,29 @@ pub struct CleanupArgs {
     /// Delete the item with this full name without asking (can be repeated)
     #[arg(long, value_name = "LEFTOVER")]
     pub confirm: Vec<String>,
-    /// The rest.
     #[command(flatten)]
     pub replace: ReplaceArgs,
 }
 
 /// Removes what earlier runs set aside, each confirmed by name.
 pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError> {
-    let session = match args.replace.open(&args.name, false, printer).await? {
-        Opened::Ready(session) => session,
-        Opened::Refused(refusal) => {
-            show::refusals(printer, &[refusal]);
-            return Ok(exit::REFUSED);
-        }
-    };
-    if let Some(refusal) = during_recovery(&session)?.or_else(|| not_yet(&session)) {
+    let environment = args.replace.environment(printer)?;
+    let member = open(environment, async |it| {
+        Replacement::open(it, &args.name).await
+    })
+    .await?;
+    if let Some(refusal) = unfinished_run(&member)?.or_else(|| not_healthy(&member)) {
         show::refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
-    if let Some(folder) = elsewhere(&session)? {
+    if let Some(directory) = elsewhere(&member)? {
         printer.note(&format!(
-            "old data of this member went to \"{folder}\" on its node; list it with `--aside-dir {folder}`"
+            "old data of this member went to \"{directory}\" on its node; list it with `--aside-dir {directory}`"
         ));
     }
-    let leftovers = unless_stopped(async { Ok(session.node.leftovers().await?) }).await?;
+    let leftovers = unless_stopped(async { Ok(member.node.leftovers().await?) }).await?;
     if leftovers.is_empty() {
-        printer.data(&format!("nothing is set aside in {}", session.place()));
+        printer.data(&format!("nothing is set aside in {}", member.node.place()));
         return Ok(exit::DONE);
     }
     let unknown: Vec<_> = args
@@ -76,7 +72,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         if args.confirm.contains(&leftover.name)
             || (args.confirm.is_empty() && agrees(printer, leftover).await?)
         {
-            session.node.remove_leftover(leftover).await?;
+            member.node.remove_leftover(leftover).await?;
             printer.data(&format!("removed {}", leftover.name));
         } else {
             kept += 1;
@@ -84,7 +80,10 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         }
     }
     Ok(if kept == leftovers.len() {
-        let command = session.options.cleanup_command(&session.state.target.name);
+        let command = member
+            .context
+            .options
+            .cleanup_command(&member.state.target.name);
         printer.note(&format!(
             "to delete an item, type its name when asked in a terminal, or pass `--confirm NAME` to `{command}`"
         ));
@@ -94,59 +93,55 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     })
 }
 
-/// Where an earlier replacement let the old data go, unless that folder was named.
-fn elsewhere(session: &Session) -> Result<Option<String>, ShownError> {
-    if session.options.aside_dir.is_some() {
+/// The `--aside-dir` of an earlier run, unless that flag is given.
+fn elsewhere(member: &Replacement) -> Result<Option<String>, ShownError> {
+    if member.context.options.aside_dir.is_some() {
         return Ok(None);
     }
-    let runs = load_all(&session.options.runs()?)?;
-    let of_member = |run: &Run| run.member == session.state.target.name;
+    let runs = load_all(&member.context.options.runs)?;
+    let of_member = |run: &Run| run.member == member.state.target.name;
     let mut runs = runs.into_iter().filter(of_member);
     Ok(runs.find_map(|run| run.aside_dir))
 }
 
-/// A member that has already rejoined is unlocked while the others still wait for their turn.
-fn during_recovery(session: &Session) -> Result<Option<Refusal>, ShownError> {
-    let set_aside = &session.state.node.data.set_aside;
-    let run = load_all(&session.options.runs()?)?.into_iter().find(|run| {
-        run.is_unfinished()
-            && recovery::is_recovery(run)
-            && set_aside.iter().any(|path| path.ends_with(&run.stamp))
-    });
+/// The old data is needed until its run has finished. In a recovery, that is after all members have joined.
+fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
+    let (options, view) = (&member.context.options, &member.state.node);
+    let mut runs = load_all(&options.runs)?
+        .into_iter()
+        .filter(Run::is_unfinished);
+    let is_here = |run: &Run| {
+        run.run == member.context.holder.run
+            || view
+                .data
+                .set_aside
+                .iter()
+                .any(|path| path.ends_with(&run.stamp))
+    };
+    // A run that another machine started shows only in its lock file.
+    let run = runs
+        .find(is_here)
+        .or_else(|| view.lock.as_ref().map(|_| member.context.run()));
     Ok(run.map(|run| {
         Refusal::new(
             RefusalId::Unfinished,
-            "the recovery of this cluster is not finished",
-            "resume it first",
+            format!("{} is not finished", run.title()),
+            "Finish it first.",
         )
-        .with([format!("kubectl etcd-replace resume {}", run.run)])
+        .with([options.resume_command(run.resume_name())])
     }))
 }
 
-/// While anything is unfinished or not well, its old data may still be needed.
-fn not_yet(session: &Session) -> Option<Refusal> {
-    let name = &session.state.target.name;
-    if session.unfinished.is_some() || session.state.node.lock.is_some() {
-        return Some(
-            Refusal::new(
-                RefusalId::Unfinished,
-                format!("the replacement of \"{name}\" is not finished"),
-                "finish it first",
-            )
-            .with([session.options.resume_command(name)]),
-        );
-    }
-    let healthy = session
-        .state
-        .target_health()
-        .is_some_and(|h| h.is_healthy());
+fn not_healthy(member: &Replacement) -> Option<Refusal> {
+    let name = &member.state.target.name;
+    let healthy = member.state.target_health().is_some_and(|h| h.is_healthy());
     (!healthy).then(|| {
         Refusal::new(
             RefusalId::NotHealthy,
             format!("member \"{name}\" is not healthy: its old data may still be needed"),
             "run `kubectl etcd-health` and fix the member first",
         )
-        .with([session.options.health_command()])
+        .with([member.context.options.health_command()])
     })
 }
 
@@ -158,5 +153,5 @@ async fn agrees(printer: Printer, leftover: &Leftover) -> Result<bool, ShownErro
         "to remove {} {} permanently, type that name (anything else keeps it):",
         leftover.what, leftover.name
     ));
-    Ok(typed().await?.trim() == leftover.name)
+    Ok(read_line().await?.trim() == leftover.name)
 }

@@ -4,14 +4,15 @@ use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use replacement::journal::{HISTORY_SCHEMA, History, load_all, runs_folder};
+use engine::journal::{load_all, runs_directory};
+use serde_json::json;
 
 use crate::exit;
 use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # List the replacements started on this machine, their results and what they set aside
+  # List the runs started on this machine, their results and what they set aside
   kubectl etcd-replace history -o yaml
 
 The history covers all clusters. The access flags are accepted but have no effect.";
@@ -30,17 +31,14 @@ pub struct HistoryArgs {
 
 /// Shows every run.
 pub fn run(args: &HistoryArgs, printer: Printer) -> Result<u8, ShownError> {
-    let runs = load_all(&runs_folder()?)?;
+    let runs = load_all(&runs_directory()?)?;
     match args.output {
         Format::Text if runs.is_empty() => {
-            printer.note("no replacement was started on this machine");
+            printer.note("no run was started on this machine");
         }
-        Format::Text => printer.data(&show::runs_text(&runs, printer)),
+        Format::Text => show::runs(printer, &runs),
         format => {
-            let history = History {
-                schema: HISTORY_SCHEMA.to_owned(),
-                runs,
-            };
+            let history = json!({ "schema": "kubectl-etcd/replace-history/v1", "runs": runs });
             show::data(printer, format, &history)?;
         }
     }

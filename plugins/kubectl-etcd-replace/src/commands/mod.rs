@@ -18,7 +18,7 @@ use clap::Subcommand;
 use cli::completion::CompletionCommand;
 use cli::output::Printer;
 
-use crate::interrupt::tidy_up;
+use crate::helpers::remove_helpers;
 use crate::{NAMES, exit};
 
 /// The commands.
@@ -31,13 +31,13 @@ pub enum Command {
     /// Restore a cluster that has lost its quorum
     #[command(mut_args(recover::without_node_flags))]
     Recover(recover::RecoverArgs),
-    /// Show unfinished replacements and who holds the cluster's lock
+    /// Show unfinished runs and who holds the cluster's lock
     Status(status::StatusArgs),
-    /// Resume an interrupted replacement or recovery
+    /// Resume an interrupted run
     Resume(resume::ResumeArgs),
-    /// Roll back an unfinished replacement or recovery
+    /// Roll back an unfinished run
     Rollback(rollback::RollbackArgs),
-    /// List the replacements and recoveries started on this machine
+    /// List the runs started on this machine
     History(history::HistoryArgs),
     /// Delete the old data that earlier runs kept on a node
     Cleanup(cleanup::CleanupArgs),
@@ -74,7 +74,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Cleanup(args) => cleanup::run(&args, printer).await,
             Command::Rehearse(args) => rehearse::run(&args, printer).await,
         };
-        tidy_up(printer).await;
+        remove_helpers(printer).await;
         done
     })
 }

@@ -4,17 +4,13 @@ use std::path::PathBuf;
 
 use base::error::ShownError;
 use clap::Args;
-use cli::output::{Printer, Style};
-use cli::system::{may_prompt, stopped};
-use cluster::access;
-use recovery::{Choices, Recovery, Report};
-use replacement::journal::Run;
-use replacement::steps::StepFailure;
+use cli::output::Printer;
+use engine::command::{self, Mode};
+use engine::interrupt::unless_stopped;
+use operations::recover::{Choices, Recovery};
 
 use crate::args::ReplaceArgs;
-use crate::interrupt::{typed, unless_stopped};
-use crate::show::{self, Format};
-use crate::{exit, recovery_text};
+use crate::show::Format;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -104,159 +100,12 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         etcdutl: args.etcdutl.clone(),
         etcd_binary: args.etcd_binary.clone(),
     };
-    let (options, settings) = (
-        args.replace.options()?,
-        access::settings(&args.replace.access)?,
-    );
-    let mut recovery = unless_stopped(Recovery::new(choices, options, settings, printer)).await?;
-    let plan = unless_stopped(recovery.plan()).await?;
-    let is_refused = !plan.refusals.is_empty();
-    match args.output {
-        Format::Text if plan.candidates.is_empty() => {}
-        Format::Text => printer.text(&recovery_text::plan(&plan, printer)),
-        format if is_refused || args.dry_run || !args.yes => show::data(printer, format, &plan)?,
-        _ => {}
-    }
-    if is_refused {
-        show::refusals(printer, &plan.refusals);
-        return Ok(exit::REFUSED);
-    }
-    let cluster = plan
-        .cluster_id
-        .map_or_else(|| "recover".to_owned(), |id| id.to_string());
-    if args.dry_run
-        || !(args.yes
-            || confirm(
-                printer,
-                "stop every member and recover this cluster",
-                &cluster,
-            )
-            .await?)
-    {
-        return Ok(exit::PLANNED);
-    }
-    let result = interruptible(recovery.execute(&plan)).await;
-    conclude(&recovery, result, &args.replace, args.output, printer)
-}
-
-/// `resume` for a recovery.
-pub async fn resume(
-    run: &Run,
-    destroyed: &[String],
-    args: &ReplaceArgs,
-    printer: Printer,
-) -> Result<u8, ShownError> {
-    let mut recovery = reopen(run, destroyed, args, printer).await?;
-    let result = interruptible(recovery.resume()).await;
-    conclude(&recovery, result, args, Format::Text, printer)
-}
-
-/// `rollback` for a recovery.
-pub async fn roll_back(
-    run: &Run,
-    destroyed: &[String],
-    yes: bool,
-    args: &ReplaceArgs,
-    printer: Printer,
-) -> Result<u8, ShownError> {
-    let mut recovery = reopen(run, destroyed, args, printer).await?;
-    if recovery.can_roll_back()
-        && !(yes
-            || confirm(
-                printer,
-                "roll back the recovery of this cluster",
-                &run.cluster,
-            )
-            .await?)
-    {
-        return Ok(exit::PLANNED);
-    }
-    if let Err(failure) = interruptible(recovery.roll_back()).await {
-        return Ok(failed(&recovery, failure, printer));
-    }
-    printer
-        .data("The recovery was rolled back. The members have their old data and settings again.");
-    Ok(exit::DONE)
-}
-
-async fn reopen(
-    run: &Run,
-    destroyed: &[String],
-    args: &ReplaceArgs,
-    printer: Printer,
-) -> Result<Recovery, ShownError> {
-    let settings = access::settings(&args.access)?;
-    unless_stopped(Recovery::reopen(
-        run,
-        destroyed,
-        args.options()?,
-        settings,
-        printer,
-    ))
-    .await
-}
-
-async fn confirm(printer: Printer, action: &str, answer: &str) -> Result<bool, ShownError> {
-    if !may_prompt() {
-        printer.note("Nothing was changed. Without a terminal, confirm with `--yes`.");
-        return Ok(false);
-    }
-    printer.prompt(&format!(
-        "To {action}, type {}: ",
-        Style::Heading.paint(answer)
-    ));
-    let is_confirmed = typed().await?.trim() == answer;
-    if !is_confirmed {
-        printer.note("Nothing was changed.");
-    }
-    Ok(is_confirmed)
-}
-
-/// A recovery can be resumed from any point, so Ctrl-C does not wait for the end of a step.
-async fn interruptible<T>(
-    work: impl Future<Output = Result<T, StepFailure>>,
-) -> Result<T, StepFailure> {
-    tokio::select! {
-        result = Box::pin(work) => result,
-        () = stopped() => Err(StepFailure::Stopped),
-    }
-}
-
-fn conclude(
-    recovery: &Recovery,
-    result: Result<Report, StepFailure>,
-    args: &ReplaceArgs,
-    format: Format,
-    printer: Printer,
-) -> Result<u8, ShownError> {
-    match (result, format) {
-        (Ok(report), Format::Text) => {
-            printer.text(&recovery_text::report(&report, &args.options()?))
-        }
-        (Ok(report), format) => show::data(printer, format, &report)?,
-        (Err(failure), _) => return Ok(failed(recovery, failure, printer)),
-    }
-    Ok(exit::DONE)
-}
-
-fn failed(recovery: &Recovery, failure: StepFailure, printer: Printer) -> u8 {
-    let code = recovery_text::failure(failure, printer);
-    if !recovery.is_unfinished() {
-        if !recovery.has_started() {
-            printer.note("The members are as they were before this command.");
-        }
-        return code;
-    }
-    let mut text = format!(
-        "the recovery is unfinished, and members may be stopped. To resume it, run:\n  {}",
-        recovery.command("resume")
-    );
-    if recovery.can_roll_back() {
-        text += &format!(
-            "\nTo roll it back, run:\n  {}",
-            recovery.command("rollback")
-        );
-    }
-    printer.warning(&text);
-    code
+    let environment = args.replace.environment(printer)?;
+    let mut recovery = unless_stopped(Recovery::open(environment, choices)).await?;
+    let mode = Mode {
+        dry_run: args.dry_run,
+        yes: args.yes,
+        output: args.output,
+    };
+    command::start(&mut recovery, mode).await
 }

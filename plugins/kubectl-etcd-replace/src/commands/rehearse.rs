@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ::rehearsal::{ClusterSpec, ImageChoice, RehearsalOptions, local_engine, rehearsals_directory};
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
@@ -10,7 +11,6 @@ use cluster::access::args::AccessArgs;
 use cluster::access::{self, Settings, parse_duration};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::model::Observation;
-use replacement::rehearse::{ImageChoice, Likeness, Wishes, local_engine, rehearsals_folder};
 
 use crate::rehearsal;
 use crate::show::Format;
@@ -75,7 +75,7 @@ pub struct RehearseArgs {
 /// Holds the rehearsal.
 pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError> {
     let (engine, address) = local_engine(args.on.as_deref())?;
-    let root = rehearsals_folder()?;
+    let root = rehearsals_directory()?;
     if let Some(id) = &args.remove {
         return rehearsal::remove(&engine, &root, id, printer).await;
     }
@@ -99,7 +99,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         like.members = usize::from(members);
         like.target = like.target.min(like.members - 1);
     }
-    let wishes = Wishes {
+    let options = RehearsalOptions {
         image: ImageChoice {
             image: args.image.clone(),
             pull: args.pull,
@@ -120,7 +120,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         output: args.output,
         printer,
     };
-    rehearsal::hold(&stage, like, wishes).await
+    rehearsal::hold(&stage, like, options).await
 }
 
 /// What the real cluster is like; without one that was named, and none to be found, the usual.
@@ -128,11 +128,11 @@ async fn likeness(
     args: &RehearseArgs,
     settings: Settings,
     printer: Printer,
-) -> Result<Likeness, ShownError> {
+) -> Result<ClusterSpec, ShownError> {
     let is_named = args.name.is_some() || args.access.any_given();
     match look(settings).await {
         Ok(observation) => {
-            let like = Likeness::of(&observation, args.name.as_deref())?;
+            let like = ClusterSpec::of(&observation, args.name.as_deref())?;
             printer.note(&format!(
                 "using the settings of the cluster reached by {}",
                 observation.access.source
@@ -145,7 +145,7 @@ async fn likeness(
                 "using default settings, because no cluster was reached: {}",
                 error.message()
             ));
-            Ok(Likeness::default())
+            Ok(ClusterSpec::default())
         }
     }
 }

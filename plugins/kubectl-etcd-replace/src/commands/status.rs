@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::rc::Rc;
+
 use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::{self, args::AccessArgs};
+use engine::interrupt::unless_stopped;
+use engine::journal::{Run, load_all, runs_directory};
+use engine::{Cluster, Network};
 use node::view::LockHolder;
-use replacement::cluster::Cluster;
-use replacement::etcd_lock;
-use replacement::journal::{Run, load_all, runs_folder};
 use serde::Serialize;
 
 use crate::exit;
-use crate::interrupt::unless_stopped;
 use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # List unfinished replacements and show who holds the lock in etcd
+  # List unfinished runs and show who holds the lock in etcd
   kubectl etcd-replace status --ssh ubuntu@{address}";
 
 /// `status`.
@@ -46,14 +47,17 @@ struct Status {
 
 /// Shows what is unfinished here, and the lock in etcd.
 pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> {
-    let mut unfinished = load_all(&runs_folder()?)?;
+    let mut unfinished = load_all(&runs_directory()?)?;
     unfinished.retain(Run::is_unfinished);
     let (lock, lock_error) = match unless_stopped(holder(args)).await {
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
-        // Without a way to etcd this machine's own runs are still worth showing; a wrong flag is not.
+        // The local runs are shown even if etcd is unreachable, unless a flag may be wrong.
         // During a recovery, no member is expected to answer.
-        Err(error) if args.access.any_given() && !unfinished.iter().any(recovery::is_recovery) => {
+        Err(error)
+            if args.access.any_given()
+                && !unfinished.iter().any(|run| run.operation.stops_cluster()) =>
+        {
             return Err(error);
         }
         Err(error) => (None, Some(error.message().to_owned())),
@@ -69,9 +73,9 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         return Ok(exit::DONE);
     }
     if unfinished.is_empty() {
-        printer.data("no replacement that was started on this machine is unfinished");
+        printer.data("no run that was started on this machine is unfinished");
     } else {
-        printer.data(&show::runs_text(&unfinished, printer));
+        show::runs(printer, &unfinished);
     }
     match (lock, lock_error) {
         (Some(holder), _) => printer.data(&format!(
@@ -85,21 +89,9 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
 }
 
 async fn holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
-    let cluster = Cluster::new(access::settings(&args.access)?);
-    let observation = cluster.observe_fully().await?;
-    let healthy = observation
-        .members
-        .iter()
-        .filter(|member| member.linearizable_read.value().is_some())
-        .find_map(|member| member.endpoint.clone());
-    let Some(endpoint) = healthy else {
-        return Err(ShownError::unknown(
-            "no member answers a linearizable read: the lock cannot be read",
-        ));
-    };
-    let client = cluster.client(&endpoint).await?;
-    let holder = etcd_lock::holder(&client).await?;
-    // Which process it is matters to the lock alone.
+    let cluster = Cluster::new(Rc::new(Network), access::settings(&args.access)?);
+    let holder = cluster.lock_holder(&cluster.observe_fully().await?).await?;
+    // The token is only meaningful to the lock.
     Ok(holder.map(|holder| LockHolder {
         token: String::new(),
         ..holder

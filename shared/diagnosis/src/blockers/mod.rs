@@ -13,7 +13,9 @@ mod target;
 
 pub use cause::would_fail;
 
-use crate::model::{ListedMember, MemberHealth, MemberId, ProcessState, Refusal, Version};
+use crate::model::{
+    ListedMember, MemberHealth, MemberId, ProbeErrorKind, ProcessState, Refusal, Version,
+};
 use crate::releases::UNSAFE_LEARNERS;
 use crate::view::{ClusterView, HashComparison, MemberView, Target};
 
@@ -133,6 +135,26 @@ impl<'a> Candidate<'a> {
     pub fn survivor_hashes(&self) -> HashComparison<'_> {
         self.view
             .compare_hashes(|m| self.survivors().any(|s| s.id() == m.id()))
+    }
+
+    /// Whether the survivors' data could not be compared and another attempt is worthwhile. A HashKV call
+    /// that timed out is not repeated, because etcd keeps computing it and delays writes meanwhile.
+    pub fn should_compare_again(&self) -> bool {
+        let mut errors = self.survivors().filter_map(|m| m.seen.hash_kv.error());
+        !self.survivor_hashes().missing.is_empty()
+            && !errors.any(|error| error.kind == ProbeErrorKind::NoAnswer)
+    }
+
+    /// The other voters that are down. If no member responds, the network may be at fault, so only
+    /// those count that are known to be down.
+    pub fn voters_to_bring_back(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        let is_silent = |member: &MemberView<'_>| member.seen.status.value().is_none();
+        let is_reachable = !self.view.members.iter().all(is_silent);
+        self.other_voters().filter(move |member| {
+            member.listed().is_some_and(ListedMember::is_started)
+                && is_silent(member)
+                && (is_reachable || !member.health.is_unknown())
+        })
     }
 
     /// The survivor that has applied the most entries.

@@ -182,6 +182,12 @@ impl<'a> MemberView<'a> {
         Some(self.seen.status.value()?.leader).filter(|id| id.0 != 0)
     }
 
+    /// The size of its database file, or 0 if it did not report one.
+    pub fn database_bytes(&self) -> u64 {
+        let status = self.seen.status.value();
+        status.map_or(0, |status| status.db_size_bytes.unsigned_abs())
+    }
+
     pub(crate) fn log(&self) -> Option<&LogReading> {
         self.log.get_or_init(|| LogReading::of(self.seen)).as_ref()
     }

@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Observes a cluster repeatedly, and connects to its members.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts};
+use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
+use cluster::observe::{ObserveOptions, observe};
+use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
+use diagnosis::view::ClusterView;
+use net::TlsMaterial;
+use tokio::sync::mpsc;
+
+use base::retry::{PAUSE, Retry};
+
+use crate::lock::key;
+use crate::{Backend, Options, endpoints};
+use node::view::LockHolder;
+use node::{NodeRequest, Opened};
+
+/// How long the members may be silent while only another cluster responds.
+const SILENCE_SECONDS: u32 = 10;
+/// A handshake takes milliseconds, and seconds on an overloaded machine.
+const SLOW_DIAL: Duration = Duration::from_secs(10);
+
+pub struct Cluster {
+    backend: Rc<dyn Backend>,
+    settings: Settings,
+    known: RefCell<Option<Discovery>>,
+}
+
+/// What the first observation found, so that later ones need no discovery.
+#[derive(Clone)]
+struct Discovery {
+    /// `None` if no member responded.
+    cluster: Option<ClusterId>,
+    report: AccessReport,
+    tls: TlsMaterial,
+    streams: Option<Arc<dyn StreamFactory>>,
+    login: Option<cluster::access::Login>,
+    seeds: Vec<Endpoint>,
+    processes: Vec<ProcessObservation>,
+    cache_keys: CacheKeys,
+    kubernetes: Option<diagnosis::model::KubernetesObservation>,
+    dialer: Dialer,
+}
+
+impl Cluster {
+    pub fn new(backend: Rc<dyn Backend>, settings: Settings) -> Self {
+        Self {
+            backend,
+            settings: Settings {
+                with_neighbours: true,
+                ..settings
+            },
+            known: RefCell::new(None),
+        }
+    }
+
+    /// A cluster that is reached in the same way, and about which nothing is known yet.
+    pub fn rediscover(&self) -> Self {
+        Self::new(Rc::clone(&self.backend), self.settings.clone())
+    }
+
+    pub async fn open_node(
+        &self,
+        request: &NodeRequest<'_>,
+        options: &Options,
+    ) -> Result<Opened, ShownError> {
+        self.backend.node(request, &options.health_command()).await
+    }
+
+    /// Reads the lock in etcd from a member that has a quorum.
+    pub async fn lock_holder(
+        &self,
+        observation: &Observation,
+    ) -> Result<Option<LockHolder>, ShownError> {
+        let view = ClusterView::new(observation);
+        let mut members = view
+            .own()
+            .filter(|m| m.seen.linearizable_read.value().is_some());
+        let member = members.next().ok_or_else(|| {
+            ShownError::unknown("no member answers a linearizable read: the lock cannot be read")
+        })?;
+        Ok(key::holder(&self.client(member.endpoint()).await?).await?)
+    }
+
+    /// Verifies certificates against the CA in use, if there is one.
+    pub fn ca(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
+        let known = self.known.borrow();
+        let tls = &known.as_ref().filter(|known| known.tls.ca.is_some())?.tls;
+        net::server_verifier(tls).ok()
+    }
+
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// The API server's address, if one was asked.
+    pub fn api_server(&self) -> Option<String> {
+        let known = self.known.borrow();
+        let kubernetes = known.as_ref()?.kubernetes.as_ref()?;
+        Some(kubernetes.server.clone())
+    }
+
+    /// Whether that API server responded.
+    pub fn has_api_server(&self) -> bool {
+        let known = self.known.borrow();
+        let kubernetes = known.as_ref().and_then(|known| known.kubernetes.as_ref());
+        kubernetes.is_some_and(|kubernetes| kubernetes.reachable == Some(Ok(())))
+    }
+
+    /// Discovers the members and their processes, and compares their data.
+    pub async fn observe_fully(&self) -> Result<Observation, ShownError> {
+        self.discover(None).await
+    }
+
+    /// The same for only the cluster that responds at `seeds`.
+    pub async fn observe_at(&self, seeds: Vec<Endpoint>) -> Result<Observation, ShownError> {
+        self.discover(Some(seeds)).await
+    }
+
+    async fn discover(&self, seeds: Option<Vec<Endpoint>>) -> Result<Observation, ShownError> {
+        let mut access = self.backend.access(self.settings.clone()).await?;
+        if access.etcdctl.is_some() && self.settings.via.is_none() {
+            // Without a certificate, health runs the pods' etcdctl. A snapshot and the lock need
+            // connections.
+            let settings = Settings {
+                via: Some(Via::ApiHelper),
+                ..self.settings.clone()
+            };
+            access = self.backend.access(settings).await?;
+        }
+        let options = ObserveOptions {
+            only_known: seeds.is_some(),
+            ..ObserveOptions::default()
+        };
+        if let Some(seeds) = seeds {
+            access.seeds = seeds;
+            // The cached topology may be that of the other cluster.
+            access.expected = Earlier::default();
+        }
+        let dialer = access.dialer()?;
+        let mut known = Discovery {
+            cluster: None,
+            report: access.report.clone(),
+            tls: access.tls.clone(),
+            streams: access.streams.clone(),
+            login: access.login.clone(),
+            seeds: access.seeds.clone(),
+            processes: Vec::new(),
+            cache_keys: access.cache_keys.clone(),
+            kubernetes: None,
+            dialer,
+        };
+        let observation = observe(access, &options).await?;
+        for member in &observation.members {
+            if let Some(endpoint) = &member.endpoint
+                && let Ok(endpoint) = Endpoint::parse(endpoint, true)
+                && !known.seeds.contains(&endpoint)
+            {
+                known.seeds.push(endpoint);
+            }
+            known.processes.extend(member.process.clone());
+        }
+        let foreign = endpoints::of_other_clusters(&observation);
+        known.seeds.retain(|seed| !foreign.contains(seed));
+        known.cluster = ClusterView::new(&observation).answering_cluster();
+        known.kubernetes.clone_from(&observation.kubernetes);
+        *self.known.borrow_mut() = Some(known);
+        Ok(observation)
+    }
+
+    /// Asks only the members again. With `hashes`, it compares their data.
+    pub async fn observe_members(&self, hashes: bool) -> Result<Observation, ShownError> {
+        let known = self.known.borrow().clone();
+        let Some(known) = known else {
+            return self.observe_fully().await;
+        };
+        let mut retry = Retry::for_seconds(SILENCE_SECONDS);
+        loop {
+            let observation = ask_again(self.settings.clone(), known.clone(), hashes).await?;
+            let (Some(meant), Some(other)) = (
+                known.cluster,
+                ClusterView::new(&observation).answering_cluster(),
+            ) else {
+                return Ok(observation);
+            };
+            if other == meant {
+                return Ok(observation);
+            }
+            // The target may have formed its own cluster while the others are electing a leader.
+            if !retry.again() {
+                return Err(ShownError::failed(format!(
+                    "no member of cluster {meant} answers any more, only one of cluster {other}"
+                )));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Asks the members again, HashKV included, and gives each connection much more time.
+    pub async fn observe_slowly(&self) -> Result<Observation, ShownError> {
+        let known = self.known.borrow().clone();
+        let Some(known) = known else {
+            return self.observe_fully().await;
+        };
+        let settings = Settings {
+            dial_timeout: self.settings.dial_timeout.max(SLOW_DIAL),
+            ..self.settings.clone()
+        };
+        ask_again(settings, known, true).await
+    }
+
+    /// A client of the member at `endpoint`, logged in if a user is given.
+    pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
+        let endpoint = Endpoint::parse(endpoint, true)?;
+        let (dialer, login) = {
+            let known = self.known.borrow();
+            let Some(known) = known.as_ref() else {
+                return Err(EtcdError::BadEndpoint {
+                    text: endpoint.to_string(),
+                    why: "the cluster has not been observed yet".to_owned(),
+                });
+            };
+            (known.dialer.clone(), known.login.clone())
+        };
+        let timeout = self.settings.command_timeout;
+        let mut client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
+        if let Some(login) = login {
+            client.authenticate(&login.name, &login.password).await?;
+        }
+        Ok(client)
+    }
+}
+
+async fn ask_again(
+    settings: Settings,
+    known: Discovery,
+    hashes: bool,
+) -> Result<Observation, ShownError> {
+    let (sender, processes) = mpsc::unbounded_channel();
+    for process in known.processes {
+        let _ = sender.send(cluster::access::Arrival::Found(process));
+    }
+    drop(sender);
+    let access = Access {
+        report: known.report,
+        seeds: known.seeds,
+        tls: known.tls,
+        streams: known.streams,
+        etcdctl: None,
+        manifest_folders: Vec::new(),
+        login: known.login,
+        processes,
+        kubernetes: None,
+        expected: Earlier::default(),
+        cache_keys: known.cache_keys,
+        silent: SilentHosts::default(),
+        settings: Arc::new(settings),
+    };
+    let options = ObserveOptions {
+        without_hash: !hashes,
+        only_known: true,
+        ..ObserveOptions::default()
+    };
+    let mut observation = observe(access, &options).await?;
+    observation.kubernetes = known.kubernetes;
+    Ok(observation)
+}

@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The commands that every operation supports. Each returns the exit code.
+
+use std::time::Instant;
+
+use base::error::{Kind, ShownError};
+use base::human::human_time;
+use cli::output::Style;
+use cli::system::{may_prompt, stopped};
+
+use crate::interrupt::read_line;
+use crate::journal::Outcome;
+use crate::output::{self, Format};
+use crate::run::{self, Halt};
+use crate::{Context, Failure, Operation, Plan, exit};
+
+/// The flags that decide how far [`start`] goes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Mode {
+    pub dry_run: bool,
+    pub yes: bool,
+    pub output: Format,
+}
+
+/// Shows the plan, asks for confirmation and runs the operation.
+pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, ShownError> {
+    let (context, mut plan) = (operation.context(), Plan::of(operation));
+    let (run, printer) = (context.run(), context.printer);
+    if let Some(since) = run.begun_at.map(human_time) {
+        printer.note(&format!(
+            "resuming the unfinished {} that {} started at {since}",
+            run.operation.noun(),
+            run.who
+        ));
+    }
+    match mode.output {
+        Format::Text => {
+            // Without the manual commands, the plan and the prompt fit on one screen.
+            let steps = plan.steps.iter_mut().filter(|_| !mode.dry_run);
+            steps.for_each(|step| step.commands.clear());
+            output::plan(printer, &plan);
+        }
+        // Only one document goes to stdout, which is the report if there will be one.
+        format if plan.is_refused() || mode.dry_run || !mode.yes => {
+            output::data(printer, format, &plan)?;
+        }
+        _ => {}
+    }
+    if is_refused(operation, &plan) {
+        return Ok(exit::REFUSED);
+    }
+    let Plan { summary, .. } = &plan;
+    if mode.dry_run
+        || !(mode.yes || confirm(context, &summary.title, &summary.confirmation).await?)
+    {
+        return Ok(exit::PLANNED);
+    }
+    execute(operation, mode.output).await
+}
+
+/// Continues an unfinished run, which the user has already confirmed.
+pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
+    match is_refused(operation, &Plan::of(operation)) {
+        true => Ok(exit::REFUSED),
+        false => execute(operation, Format::Text).await,
+    }
+}
+
+pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8, ShownError> {
+    if let Some(refusal) = operation.rollback_refusal() {
+        return Ok(report_halt(
+            operation,
+            Failure::Refused(vec![refusal]).into(),
+        ));
+    }
+    let context = operation.context();
+    let (action, printer) = (
+        format!("roll back {}", context.run().title()),
+        context.printer,
+    );
+    if !(yes || confirm(context, &action, &operation.summary().confirmation).await?) {
+        return Ok(exit::PLANNED);
+    }
+    match interruptible(operation, run::roll_back).await {
+        Ok(sentence) => printer.data(&sentence),
+        Err(halt) => return Ok(report_halt(operation, halt)),
+    }
+    Ok(exit::DONE)
+}
+
+fn is_refused(operation: &impl Operation, plan: &Plan) -> bool {
+    output::refusals(operation.context().printer, &plan.summary.refusals);
+    if plan.is_refused() {
+        suggest_resume(operation);
+    }
+    plan.is_refused()
+}
+
+async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, ShownError> {
+    let printer = context.printer;
+    if !may_prompt() {
+        printer.note("nothing was changed. Without a terminal, confirm with `--yes`");
+        return Ok(false);
+    }
+    printer.prompt(&format!(
+        "To {action}, type {}: ",
+        Style::Heading.paint(answer)
+    ));
+    // An empty line must not confirm the change of a member that has no name.
+    let is_confirmed = read_line().await?.trim() == answer && !answer.is_empty();
+    if !is_confirmed {
+        printer.note("nothing was changed");
+    }
+    Ok(is_confirmed)
+}
+
+async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, ShownError> {
+    let began = Instant::now();
+    let report = match interruptible(operation, run::execute).await {
+        Ok(report) => report,
+        Err(halt) => return Ok(report_halt(operation, halt)),
+    };
+    output::report(
+        operation.context().printer,
+        format,
+        &report,
+        began.elapsed(),
+    )?;
+    Ok(exit::DONE)
+}
+
+/// The first Ctrl-C lets the current change finish. The second stops at once.
+async fn interruptible<O: Operation, T>(
+    operation: &mut O,
+    work: impl AsyncFnOnce(&mut O) -> Result<T, Halt>,
+) -> Result<T, Halt> {
+    let context = operation.context();
+    let (stop, printer) = (context.stop.clone(), context.printer);
+    let twice = async {
+        stopped().await;
+        stop.stop();
+        printer.warning("stopping after the current change; press Ctrl-C again to stop now");
+        stopped().await;
+    };
+    tokio::select! {
+        result = Box::pin(work(operation)) => result,
+        () = twice => Err(Failure::Stopped.into()),
+    }
+}
+
+/// Prints why a run stopped and how to continue, and returns the exit code.
+fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
+    let context = operation.context();
+    let is_lock_lost = matches!(halt.failure, Failure::LockLost(_));
+    let code = halt.print(context);
+    if context.run().outcome == Some(Outcome::Refused) {
+        context.note("nothing was changed: the members are back in their previous state");
+    } else if !is_lock_lost {
+        // The error about a lost lock has its own advice.
+        suggest_resume(operation);
+    }
+    code
+}
+
+impl Halt {
+    /// Returns the exit code.
+    pub fn print(self, context: &Context) -> u8 {
+        match (self.failure, self.step) {
+            (Failure::Refused(refusals), _) => {
+                output::refusals(context.printer, &refusals);
+                exit::REFUSED
+            }
+            (Failure::Failed(error) | Failure::LockLost(error), Some(step)) => {
+                context.printer.error(&error.prefixed(step));
+                exit::FAILED
+            }
+            (Failure::Failed(error) | Failure::LockLost(error), None) => {
+                context.printer.error(&error);
+                exit::of_error(error.kind())
+            }
+            (Failure::Stopped, step) => {
+                if let Some(step) = step {
+                    context.note(&format!("stopped before the end of the step \"{step}\""));
+                }
+                exit::of_error(Kind::Interrupted)
+            }
+        }
+    }
+}
+
+fn suggest_resume(operation: &impl Operation) {
+    let context = operation.context();
+    let run = context.run();
+    if !context.has_begun() || !run.is_unfinished() {
+        return;
+    }
+    let mut text = format!(
+        "{} is not finished. To resume it:\n  {}",
+        run.title(),
+        context.resume_command()
+    );
+    if operation.can_roll_back() {
+        text += &format!("\nTo roll it back:\n  {}", context.rollback_command());
+    }
+    context.warn(&text);
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state of one run that the engine manages: its journal, its locks and its terminal.
+
+use std::cell::RefCell;
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::rc::Rc;
+
+use base::error::ShownError;
+use base::retry::PAUSE;
+use base::stop_flag::StopFlag;
+use cli::output::Printer;
+use cli::system::{machine_name, user_name};
+use cluster::access::Settings;
+use indicatif::ProgressBar;
+use jiff::Timestamp;
+use node::MemberManager;
+use node::view::LockHolder;
+
+use crate::journal::{Event, Journal, Run};
+use crate::lock::Lease;
+use crate::peers::Peers;
+use crate::progress::Progress;
+use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
+
+/// What a command passes to an operation.
+#[derive(Clone)]
+pub struct Environment {
+    pub options: Options,
+    pub settings: Settings,
+    pub printer: Printer,
+    pub backend: Rc<dyn Backend>,
+}
+
+impl Environment {
+    pub fn cluster(&self) -> Cluster {
+        let mut settings = self.settings.clone();
+        settings.helper.file = self.options.choices.helper_binary.clone();
+        Cluster::new(Rc::clone(&self.backend), settings)
+    }
+
+    /// Adds the `--ssh` destination that [`Options::remember_node`] appended to the flags of `run`, if
+    /// the user has given the other flags again.
+    pub fn reach_node_of(&mut self, run: &Run) {
+        if let Some((last, given)) = run.access_flags.split_last()
+            && given == self.options.access_flags
+            && let Some(destination) = last.strip_prefix("--ssh ")
+        {
+            self.settings
+                .ssh
+                .extend(destination.trim_matches('\'').parse().ok());
+        }
+    }
+}
+
+pub struct Context {
+    pub cluster: Rc<Cluster>,
+    pub options: Options,
+    pub printer: Printer,
+    pub stop: StopFlag,
+    /// Identifies this process in the locks.
+    pub holder: LockHolder,
+    /// The node on which the lock file is written, if the operation changes one node.
+    pub node: Option<Rc<dyn MemberManager>>,
+    pub(crate) progress: Rc<Progress>,
+    pub(crate) peers: Peers,
+    pub(crate) lease: Rc<Lease>,
+    pub(crate) is_locked: bool,
+
+    /// The id of the run that contains this one.
+    outer_run: Option<String>,
+    run: RefCell<Run>,
+    journal: Option<Journal>,
+}
+
+impl Run {
+    /// A run that has no journal yet. `named` is the user's name for its subject.
+    pub fn new(operation: Kind, named: &str) -> Self {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+        let plain = named.chars().map(|c| if is_plain(c) { c } else { '_' });
+        let plain: String = plain.take(64).collect();
+        let stamp = stamp(Timestamp::now());
+        Self {
+            run: format!("{stamp}-{plain}-{}", std::process::id()),
+            operation,
+            member: Self::ALL_MEMBERS.to_owned(),
+            named: named.to_owned(),
+            who: format!("{}@{}", user_name(), machine_name()),
+            stamp,
+            ..Self::default()
+        }
+    }
+}
+
+impl Context {
+    /// `run` is a new run, or an unfinished one that is resumed.
+    pub fn new(cluster: Cluster, options: Options, printer: Printer, mut run: Run) -> Self {
+        run.folder = options.runs.join(&run.run);
+        let since = run.begun_at.unwrap_or_else(Timestamp::now);
+        Self {
+            holder: LockHolder {
+                run: run.run.clone(),
+                who: run.who.clone(),
+                since: since.to_string(),
+                // The standard library seeds this hasher from the system's random numbers.
+                token: format!("{:016x}", RandomState::new().build_hasher().finish()),
+            },
+            cluster: Rc::new(cluster),
+            options,
+            printer,
+            stop: StopFlag::default(),
+            node: None,
+            progress: Rc::default(),
+            peers: Peers::default(),
+            lease: Rc::default(),
+            is_locked: false,
+            outer_run: None,
+            run: RefCell::new(run),
+            journal: None,
+        }
+    }
+
+    /// The context of an operation that runs as one step of this run, with a journal of its own.
+    pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
+        run.tokens.extend(self.run().tokens);
+        Self {
+            holder: self.holder.clone(),
+            stop: self.stop.clone(),
+            progress: Rc::clone(&self.progress),
+            outer_run: Some(self.resume_name()),
+            ..Self::new(cluster, options, self.printer, run)
+        }
+    }
+
+    /// What the journal says about this run, including the events of this process.
+    pub fn run(&self) -> Run {
+        self.run.borrow().clone()
+    }
+
+    /// Completes the description of a new run. It has no effect on the journal after the first step.
+    pub fn run_mut(&mut self) -> &mut Run {
+        self.run.get_mut()
+    }
+
+    /// Whether the run has a journal, here or on the machine that started it.
+    pub fn has_begun(&self) -> bool {
+        self.run.borrow().begun_at.is_some()
+    }
+
+    /// Opens the journal, which only one process can do at a time.
+    pub fn open_journal(&mut self) -> Result<(), ShownError> {
+        if self.journal.is_some() {
+            return Ok(());
+        }
+        let journal = Journal::open(&self.options.runs, &self.holder.run)?;
+        let (run, stored) = (self.run.get_mut(), Run::load(journal.directory()));
+        // The user may have resumed the run in another terminal while this one showed a prompt.
+        if run.last_at.is_some() && run.last_at != stored.as_ref().and_then(|run| run.last_at) {
+            return Err(ShownError::refused(format!(
+                "another process has worked on {} since this command checked it",
+                run.title()
+            ))
+            .hinted("run the command again to check the current state"));
+        }
+        if let Some(stored) = stored {
+            run.last_at = stored.last_at;
+            run.tokens.extend(stored.tokens);
+        }
+        self.journal = Some(journal);
+        Ok(())
+    }
+
+    /// Records that this process works on the run.
+    pub(crate) fn begin(&self) -> Result<(), ShownError> {
+        let (run, options) = (self.run(), &self.options);
+        let (token, aside_dir) = (self.holder.token.clone(), options.aside_dir.clone());
+        let (choices, furthest) = (Some(options.choices.clone()), run.furthest);
+        self.write(match run.last_at {
+            Some(_) => Event::Resumed {
+                token,
+                aside_dir,
+                furthest,
+                choices,
+            },
+            None => Event::Begun {
+                run: run.run,
+                operation: Some(run.operation),
+                who: run.who,
+                member: run.member,
+                named: run.named,
+                cluster: run.cluster,
+                old_id: run.old_id,
+                place: run.place,
+                stamp: run.stamp,
+                access_flags: options.access_flags.clone(),
+                aside_dir,
+                token,
+                furthest,
+                choices,
+            },
+        })
+    }
+
+    pub fn journal(&self) -> Result<&Journal, ShownError> {
+        let closed = || ShownError::failed("nothing may be changed before the journal is open");
+        self.journal.as_ref().ok_or_else(closed)
+    }
+
+    /// Appends an event to the journal and syncs it.
+    pub fn write(&self, event: Event) -> Result<(), ShownError> {
+        let entry = self.journal()?.write(event)?;
+        self.run.borrow_mut().apply(&entry);
+        Ok(())
+    }
+
+    pub(crate) fn is_nested(&self) -> bool {
+        self.outer_run.is_some()
+    }
+
+    fn resume_name(&self) -> String {
+        let own = || self.run().resume_name().to_owned();
+        self.outer_run.clone().unwrap_or_else(own)
+    }
+
+    pub fn resume_command(&self) -> String {
+        self.options.resume_command(&self.resume_name())
+    }
+
+    pub fn rollback_command(&self) -> String {
+        self.options.rollback_command(&self.resume_name())
+    }
+
+    /// Fails if the user has pressed Ctrl-C.
+    pub fn check_stop(&self) -> Result<(), ShownError> {
+        match self.stop.is_set() {
+            true => Err(Failure::Stopped.into_error()),
+            false => Ok(()),
+        }
+    }
+
+    /// Waits before another attempt, which is sent to another member.
+    pub async fn pause(&self) -> Result<(), ShownError> {
+        self.check_stop()?;
+        self.peers.rotate();
+        tokio::time::sleep(PAUSE).await;
+        self.check_stop()
+    }
+
+    /// Says what the current step is waiting for, until the returned bar is dropped. With a length in
+    /// bytes, a terminal shows a bar instead of a spinner.
+    pub fn progress(&self, message: &str, length: Option<u64>) -> ProgressBar {
+        self.progress.show(self.printer.progress(message, length))
+    }
+
+    /// Prints a warning without disturbing the progress bar.
+    pub fn warn(&self, text: &str) {
+        self.progress.suspend(|| self.printer.warning(text));
+    }
+
+    pub fn note(&self, text: &str) {
+        self.progress.suspend(|| self.printer.note(text));
+    }
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The endpoints of each cluster, where several run on the same nodes.
+
+use cluster::etcd::Endpoint;
+use diagnosis::model::{ClusterId, Observation};
+use diagnosis::view::ClusterView;
+
+/// The endpoints at which members of `cluster` respond.
+pub fn of_cluster(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {
+    let members = observation.members.iter();
+    let members = members.filter(|m| m.header().is_some_and(|h| h.cluster_id == cluster));
+    let endpoints = members.filter_map(|member| member.endpoint.as_deref());
+    endpoints
+        .filter_map(|endpoint| Endpoint::parse(endpoint, true).ok())
+        .collect()
+}
+
+/// The endpoints of other clusters. They are not asked again, because they could be taken for this
+/// cluster while it elects a leader.
+pub fn of_other_clusters(observation: &Observation) -> Vec<Endpoint> {
+    ClusterView::new(observation)
+        .other_clusters()
+        .flat_map(|cluster| of_cluster(observation, cluster))
+        .collect()
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::{Kind, ShownError};
+use cluster::etcd::EtcdError;
+use diagnosis::model::Refusal;
+use node::NodeError;
+
+use crate::journal::JournalError;
+
+/// Why a step did not finish.
+#[derive(Debug)]
+pub enum Failure {
+    /// The step is unsafe, and it has changed nothing.
+    Refused(Vec<Refusal>),
+    /// The step can be repeated.
+    Failed(Box<ShownError>),
+    /// Another process may hold the lock, so nothing more may be changed, not even for a rollback.
+    LockLost(Box<ShownError>),
+    /// The user pressed Ctrl-C, and the current change has finished.
+    Stopped,
+}
+
+pub fn refuse<T>(refusal: Refusal) -> Result<T, Failure> {
+    Err(Failure::Refused(vec![refusal]))
+}
+
+impl Failure {
+    pub fn failed(message: impl Into<String>) -> Self {
+        ShownError::failed(message).into()
+    }
+
+    /// The failure as one error, for a caller that has no run to roll back.
+    pub fn into_error(self) -> ShownError {
+        match self {
+            Self::Refused(refusals) => refusals
+                .first()
+                .map_or_else(|| ShownError::refused("refused"), Refusal::to_error),
+            Self::Failed(error) | Self::LockLost(error) => *error,
+            Self::Stopped => ShownError::new(Kind::Interrupted, "stopped by Ctrl-C"),
+        }
+    }
+
+    /// Fails with the refusals that the user has not overridden, if there are any.
+    pub fn unless_overridden(mut refusals: Vec<Refusal>) -> Result<(), Self> {
+        refusals.retain(|refusal| !refusal.overridden);
+        match refusals.is_empty() {
+            true => Ok(()),
+            false => Err(Self::Refused(refusals)),
+        }
+    }
+}
+
+impl From<ShownError> for Failure {
+    fn from(error: ShownError) -> Self {
+        match error.kind() {
+            Kind::Interrupted => Self::Stopped,
+            _ => Self::Failed(Box::new(error)),
+        }
+    }
+}
+
+impl From<JournalError> for Failure {
+    fn from(error: JournalError) -> Self {
+        ShownError::from(error).into()
+    }
+}
+
+impl From<EtcdError> for Failure {
+    fn from(error: EtcdError) -> Self {
+        ShownError::from(error).into()
+    }
+}
+
+impl From<NodeError> for Failure {
+    fn from(error: NodeError) -> Self {
+        match error {
+            NodeError::Refused(refusal) => Self::Refused(vec![*refusal]),
+            other => ShownError::from(other).into(),
+        }
+    }
+}

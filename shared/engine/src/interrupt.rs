@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Ctrl-C while nothing is being changed.
+
+use std::io::{self, BufRead as _};
+
+use base::error::{Kind, ShownError};
+use cli::system::stopped;
+
+/// Runs `work`, which must change nothing, until Ctrl-C. The program can then still remove its helpers.
+pub async fn unless_stopped<T>(
+    work: impl Future<Output = Result<T, ShownError>>,
+) -> Result<T, ShownError> {
+    until_stopped(work, "stopped by Ctrl-C: nothing was changed").await
+}
+
+/// Reads the user's answer to a prompt.
+pub async fn read_line() -> Result<String, ShownError> {
+    let (sender, line) = tokio::sync::oneshot::channel();
+    // A read from the terminal cannot be cancelled, so it runs on a detached thread.
+    std::thread::spawn(move || {
+        let mut line = String::new();
+        // A failed read leaves the line empty, which confirms nothing.
+        let _ = io::stdin().lock().read_line(&mut line);
+        let _ = sender.send(line);
+    });
+    let line = async { Ok(line.await.unwrap_or_default()) };
+    until_stopped(line, "stopped by Ctrl-C at the prompt").await
+}
+
+async fn until_stopped<T>(
+    work: impl Future<Output = Result<T, ShownError>>,
+    message: &str,
+) -> Result<T, ShownError> {
+    tokio::select! {
+        result = Box::pin(work) => result,
+        () = stopped() => Err(ShownError::new(Kind::Interrupted, message)),
+    }
+}

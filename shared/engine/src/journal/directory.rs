@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use base::error::{Explain, Kind};
+use cli::system::{Lock, make_private_folder, private_file, private_program, sync_folder};
+use etcetera::BaseStrategy as _;
+use jiff::Timestamp;
+
+use super::event::{Entry, Event};
+use node::MemberDefinition;
+use node::{RESCUE_AFTER, RESCUE_BEFORE};
+
+pub const JOURNAL: &str = "journal.jsonl";
+pub(crate) const DEFINITION: &str = "definition.json";
+/// [`is_in_use`] holds a journal's lock for less than this time.
+const PROBE_TIME: Duration = Duration::from_millis(100);
+
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    #[error("there is no directory for the journal: neither XDG_STATE_HOME nor HOME is set")]
+    NoHome,
+    #[error("the journal \"{path}\" cannot be {what}")]
+    Io {
+        path: String,
+        what: &'static str,
+        #[source]
+        source: io::Error,
+    },
+    #[error("another process is using the run in \"{path}\"")]
+    Busy { path: String },
+    #[error("\"{path}\" is damaged or was not written by this tool: {why}")]
+    Content { path: String, why: String },
+}
+
+impl Explain for JournalError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::NoHome => Kind::Usage,
+            Self::Busy { .. } => Kind::Refused,
+            Self::Io { .. } | Self::Content { .. } => Kind::Failed,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::NoHome => Some("set XDG_STATE_HOME to a directory that only you can read".to_owned()),
+            Self::Io { .. } => Some(
+                "nothing is changed without a journal: free some space, or set XDG_STATE_HOME to another directory".to_owned(),
+            ),
+            _ => None,
+        }
+    }
+}
+
+fn io_error<'a>(path: &'a Path, what: &'static str) -> impl FnOnce(io::Error) -> JournalError + 'a {
+    move |source| JournalError::Io {
+        path: path.display().to_string(),
+        what,
+        source,
+    }
+}
+
+/// `$XDG_STATE_HOME/kubectl-etcd/replace`.
+pub fn runs_directory() -> Result<PathBuf, JournalError> {
+    let strategy = etcetera::choose_base_strategy().map_err(|_| JournalError::NoHome)?;
+    let state = strategy.state_dir().unwrap_or_else(|| strategy.data_dir());
+    Ok(state.join("kubectl-etcd").join("replace"))
+}
+
+/// The open journal of one run. No other process can open it at the same time.
+#[derive(Debug)]
+pub struct Journal {
+    directory: PathBuf,
+    file: File,
+    _lock: Lock,
+}
+
+impl Journal {
+    /// Creates the directory with mode 0700 if the run is new.
+    pub fn open(runs: &Path, run: &str) -> Result<Self, JournalError> {
+        let directory = runs.join(run);
+        make_private_folder(&directory).map_err(io_error(&directory, "written"))?;
+        let path = directory.join(JOURNAL);
+        let file = private_file()
+            .append(true)
+            .create(true)
+            .read(true)
+            .open(&path)
+            .map_err(io_error(&path, "written"))?;
+        let mut lock = Lock::take(&path, &file).map_err(io_error(&path, "written"))?;
+        if lock.is_none() {
+            // Another process may only be checking whether the journal is in use.
+            thread::sleep(PROBE_TIME);
+            lock = Lock::take(&path, &file).map_err(io_error(&path, "written"))?;
+        }
+        let Some(lock) = lock else {
+            return Err(JournalError::Busy {
+                path: directory.display().to_string(),
+            });
+        };
+        let journal = Self {
+            directory,
+            file,
+            _lock: lock,
+        };
+        journal.end_torn_line()?;
+        sync(&journal.directory)?;
+        sync(runs)?;
+        Ok(journal)
+    }
+
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Appends one event and syncs it.
+    pub fn write(&self, event: Event) -> Result<Entry, JournalError> {
+        let entry = Entry {
+            at: Timestamp::now(),
+            event,
+        };
+        let path = self.directory.join(JOURNAL);
+        let mut line = serde_json::to_vec(&entry).map_err(|error| JournalError::Content {
+            path: path.display().to_string(),
+            why: error.to_string(),
+        })?;
+        line.push(b'\n');
+        let mut file = &self.file;
+        file.write_all(&line)
+            .and_then(|()| file.sync_data())
+            .map_err(io_error(&path, "written"))?;
+        Ok(entry)
+    }
+
+    /// Keeps the definition of the process and the two scripts beside the journal.
+    pub fn keep_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
+        let json = serde_json::to_vec_pretty(saved).map_err(|error| JournalError::Content {
+            path: DEFINITION.to_owned(),
+            why: error.to_string(),
+        })?;
+        self.keep(DEFINITION, &json, private_file())?;
+        self.keep(
+            RESCUE_BEFORE,
+            saved.rescue_before.as_bytes(),
+            private_program(),
+        )?;
+        self.keep(
+            RESCUE_AFTER,
+            saved.rescue_after.as_bytes(),
+            private_program(),
+        )?;
+        sync(&self.directory)
+    }
+
+    /// Renames the saved definition, so that the definition of a successor can be saved.
+    pub fn keep_earlier_definition(&self, stamp: &str) -> Result<(), JournalError> {
+        for name in [DEFINITION, RESCUE_BEFORE, RESCUE_AFTER] {
+            let path = self.directory.join(name);
+            match fs::rename(&path, self.directory.join(format!("{name}.before-{stamp}"))) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(io_error(&path, "written")(error));
+                }
+                _ => {}
+            }
+        }
+        sync(&self.directory)
+    }
+
+    /// Writes a private file beside the journal, atomically and durably.
+    pub fn keep_file(&self, name: &str, content: &[u8]) -> Result<(), JournalError> {
+        self.keep(name, content, private_file())?;
+        sync(&self.directory)
+    }
+
+    fn keep(
+        &self,
+        name: &str,
+        content: &[u8],
+        mut private: OpenOptions,
+    ) -> Result<(), JournalError> {
+        let path = self.directory.join(name);
+        let beside = self.directory.join(format!(".{name}.new"));
+        let written = private
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(&beside)
+            .and_then(|mut file| {
+                file.write_all(content)?;
+                file.sync_all()
+            })
+            .and_then(|()| fs::rename(&beside, &path));
+        written.map_err(io_error(&path, "written"))
+    }
+
+    /// Ends a line that a killed process left incomplete, so that the next line can be parsed.
+    fn end_torn_line(&self) -> Result<(), JournalError> {
+        let path = self.directory.join(JOURNAL);
+        let text = fs::read(&path).map_err(io_error(&path, "read"))?;
+        if text.last().is_some_and(|byte| *byte != b'\n') {
+            let mut file = &self.file;
+            file.write_all(b"\n").map_err(io_error(&path, "written"))?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a process works on a run right now.
+pub fn is_in_use(runs: &Path, run: &str) -> Result<bool, JournalError> {
+    let path = runs.join(run).join(JOURNAL);
+    // NFS locks only what is open for writing (flock(2)).
+    let lock = match File::options().read(true).append(true).open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        Err(error) => Err(error),
+        Ok(file) => Lock::take(&path, &file),
+    };
+    Ok(lock.map_err(io_error(&path, "read"))?.is_none())
+}
+
+/// The definition that a run kept in its directory.
+pub fn definition_in(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
+    let path = directory.join(DEFINITION);
+    let text = match fs::read(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(io_error(&path, "read")(error)),
+    };
+    serde_json::from_slice(&text)
+        .map(Some)
+        .map_err(|error| JournalError::Content {
+            path: path.display().to_string(),
+            why: error.to_string(),
+        })
+}
+
+fn sync(directory: &Path) -> Result<(), JournalError> {
+    sync_folder(directory).map_err(io_error(directory, "written"))
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::MemberId;
+use jiff::Timestamp;
+use node::MemberDefinition;
+use serde::{Deserialize, Serialize};
+
+use crate::{Choices, Kind, StepId};
+
+/// One line of a journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub at: Timestamp,
+    #[serde(flatten)]
+    pub event: Event,
+}
+
+/// The fields of `Begun` and `Resumed` are described in [`Run`](super::Run).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+pub enum Event {
+    Begun {
+        run: String,
+        /// Missing in format 1.
+        #[serde(default)]
+        operation: Option<Kind>,
+        who: String,
+        member: String,
+        named: String,
+        cluster: String,
+        old_id: Option<MemberId>,
+        place: String,
+        stamp: String,
+        access_flags: Vec<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        aside_dir: Option<String>,
+        #[serde(default)]
+        token: String,
+        /// How far another machine may have got with the run.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        furthest: Option<StepId>,
+        /// Missing in format 1.
+        #[serde(default)]
+        choices: Option<Choices>,
+    },
+    Resumed {
+        #[serde(default)]
+        token: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        aside_dir: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        furthest: Option<StepId>,
+        #[serde(default)]
+        choices: Option<Choices>,
+    },
+    /// The member that this run added is replaced as well.
+    BegunAgain {
+        old_id: MemberId,
+        stamp: String,
+    },
+    /// A step begins. If no `Done` follows, it may or may not have taken effect.
+    Step {
+        step: StepId,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        member: Option<String>,
+    },
+    Done {
+        step: StepId,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        member: Option<String>,
+    },
+    /// What format 1 has instead of `Step` and `Done` in a recovery.
+    Recovery {
+        step: StepId,
+        done: bool,
+    },
+    /// A snapshot was saved on this machine and verified.
+    Snapshot {
+        path: String,
+        sha256: String,
+        bytes: u64,
+        /// The member that sent it.
+        from: String,
+        check_ms: u64,
+    },
+    /// The member's definition was saved beside the journal.
+    Saved {
+        restart_policy: String,
+        was_running: bool,
+    },
+    SetAside {
+        from: String,
+        to: String,
+    },
+    /// The data that was set aside has a verified copy, and the original will be deleted.
+    Copied {
+        from: String,
+        to: String,
+    },
+    Added {
+        id: MemberId,
+        learner: bool,
+    },
+    /// An alarm of this member was disarmed.
+    Disarmed {
+        id: MemberId,
+    },
+    Finished {
+        outcome: Outcome,
+    },
+}
+
+impl Event {
+    pub fn saved(definition: &MemberDefinition) -> Self {
+        Self::Saved {
+            restart_policy: definition.restart_policy.clone(),
+            was_running: definition.was_running,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    Replaced,
+    Recovered,
+    /// A step was refused, and the previous state was restored.
+    Refused,
+    /// The previous state was restored.
+    RolledBack,
+    /// The run was closed without reaching its goal, and the previous state could not be restored.
+    Withdrawn,
+    /// There was nothing to roll back, because a voter has taken the old member's place.
+    Overtaken,
+}
+
+impl std::fmt::Display for Outcome {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(match self {
+            Self::Replaced => "replaced",
+            Self::Recovered => "recovered",
+            Self::Refused => "refused",
+            Self::RolledBack => "rolled back",
+            Self::Withdrawn => "withdrawn",
+            Self::Overtaken => "overtaken",
+        })
+    }
+}

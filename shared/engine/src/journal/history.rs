@@ -1,0 +1,404 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use diagnosis::model::MemberId;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::directory::{JOURNAL, JournalError};
+use super::event::{Entry, Event, Outcome};
+use crate::{Choices, Kind, StepId};
+
+/// What the journal says about one run. `history` and `status` print this as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Run {
+    /// The run's id.
+    pub run: String,
+    pub operation: Kind,
+    pub folder: PathBuf,
+    /// The member's name, or [`Run::ALL_MEMBERS`].
+    pub member: String,
+    /// The name that the user gave on the command line.
+    pub named: String,
+    /// The cluster id in hexadecimal.
+    pub cluster: String,
+    /// The entry to remove, if there was one.
+    pub old_id: Option<MemberId>,
+    /// Where the member's process runs.
+    pub place: String,
+    /// The timestamp in the names of what is set aside.
+    pub stamp: String,
+    /// `user@machine`.
+    pub who: String,
+    pub begun_at: Option<Timestamp>,
+    /// The time of the last entry. `None` if this machine has no journal of the run.
+    pub last_at: Option<Timestamp>,
+    /// The last step that began.
+    pub step: Option<StepId>,
+    /// The same as `step` in a recovery. Scripts for earlier releases read this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_step: Option<StepId>,
+    /// The furthest step that ever began.
+    pub furthest: Option<StepId>,
+    /// `None` while the run is unfinished.
+    pub outcome: Option<Outcome>,
+    pub snapshot: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aside_dir: Option<String>,
+    /// The original and the current path of everything that was set aside.
+    pub set_aside: Vec<(String, String)>,
+    pub added: Option<MemberId>,
+    /// The restart policy that the member had before the run.
+    pub restart_policy: Option<String>,
+    pub access_flags: Vec<String>,
+    #[serde(skip)]
+    pub choices: Choices,
+    /// The lock tokens of the processes that have had the journal open.
+    #[serde(skip)]
+    pub tokens: Vec<String>,
+    /// The steps that have finished, with their members.
+    #[serde(skip)]
+    pub done: Vec<(StepId, Option<String>)>,
+}
+
+/// Parses a journal. Lines that are incomplete or unknown are skipped.
+pub fn parse(text: &str) -> Vec<Entry> {
+    text.lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect()
+}
+
+impl Run {
+    /// The `member` of a run that concerns the whole cluster.
+    pub const ALL_MEMBERS: &str = "(all)";
+
+    /// `None` if the directory has no journal, or the journal has no beginning.
+    pub(crate) fn load(directory: &Path) -> Option<Self> {
+        let text = fs::read(directory.join(JOURNAL)).ok()?;
+        let mut run = Self {
+            folder: directory.to_owned(),
+            ..Self::default()
+        };
+        for entry in parse(&String::from_utf8_lossy(&text)) {
+            run.apply(&entry);
+        }
+        run.begun_at.map(|_| run)
+    }
+
+    pub(crate) fn apply(&mut self, entry: &Entry) {
+        self.last_at = Some(entry.at);
+        match entry.event.clone() {
+            Event::Begun {
+                run,
+                operation,
+                who,
+                member,
+                named,
+                cluster,
+                old_id,
+                place,
+                stamp,
+                access_flags,
+                aside_dir,
+                token,
+                furthest,
+                choices,
+            } => {
+                let format_1 = match member == Self::ALL_MEMBERS {
+                    true => Kind::Recover,
+                    false => Kind::Node,
+                };
+                self.tokens.push(token);
+                *self = Self {
+                    operation: operation.unwrap_or(format_1),
+                    begun_at: Some(entry.at),
+                    choices: choices.unwrap_or_default(),
+                    run,
+                    who,
+                    member,
+                    named,
+                    cluster,
+                    old_id,
+                    place,
+                    stamp,
+                    access_flags,
+                    aside_dir,
+                    furthest,
+                    ..self.clone()
+                };
+            }
+            Event::Resumed {
+                token,
+                aside_dir,
+                furthest,
+                choices,
+            } => {
+                self.outcome = None;
+                self.furthest = self.furthest.max(furthest);
+                self.aside_dir = aside_dir.or(self.aside_dir.take());
+                self.choices = choices.unwrap_or_default();
+                self.tokens.push(token);
+            }
+            Event::BegunAgain { old_id, stamp } => {
+                // Except for what was set aside, everything concerned the previous member.
+                (self.old_id, self.stamp) = (Some(old_id), stamp);
+                (self.step, self.furthest, self.added) = (None, None, None);
+                (self.snapshot, self.restart_policy) = (None, None);
+            }
+            Event::Step { step, .. } | Event::Recovery { step, .. } => {
+                self.step = Some(step);
+                self.recovery_step = self.step.filter(|_| self.operation == Kind::Recover);
+                self.furthest = self.furthest.max(self.step);
+            }
+            Event::Done { step, member } => self.done.push((step, member)),
+            Event::Snapshot { path, .. } => self.snapshot = Some(path.into()),
+            Event::Saved { restart_policy, .. } => self.restart_policy = Some(restart_policy),
+            Event::SetAside { from, to } => {
+                // A repeated step records the same data again.
+                if !self.set_aside.contains(&(from.clone(), to.clone())) {
+                    self.set_aside.push((from, to));
+                }
+            }
+            Event::Copied { from, to } => {
+                self.set_aside
+                    .iter_mut()
+                    .filter(|(_, now)| *now == from)
+                    .for_each(|(_, now)| now.clone_from(&to));
+                let mut seen = BTreeSet::new();
+                self.set_aside.retain(|pair| seen.insert(pair.clone()));
+            }
+            Event::Added { id, .. } => self.added = Some(id),
+            Event::Finished { outcome } => self.outcome = Some(outcome),
+            Event::Disarmed { .. } => {}
+        }
+    }
+
+    /// Whether the run is unfinished, and `name` is its id or a name of its member.
+    pub fn is_called(&self, name: &str) -> bool {
+        let names = [&self.member, &self.named, &self.run];
+        self.is_unfinished() && names.iter().any(|own| *own == name)
+    }
+
+    pub fn is_unfinished(&self) -> bool {
+        self.outcome.is_none()
+    }
+
+    /// The argument of `resume` and `rollback`. Another machine can only take a replacement over by
+    /// the member's name.
+    pub fn resume_name(&self) -> &str {
+        match self.operation {
+            Kind::Node => &self.member,
+            _ => &self.run,
+        }
+    }
+
+    /// A phrase such as `the replacement of "n1"`.
+    pub fn title(&self) -> String {
+        match self.member.as_str() {
+            Self::ALL_MEMBERS => format!("the {} of this cluster", self.operation.noun()),
+            member => format!("the {} of \"{member}\"", self.operation.noun()),
+        }
+    }
+}
+
+/// All runs, newest first.
+pub fn load_all(runs: &Path) -> Result<Vec<Run>, JournalError> {
+    let unreadable = |source| JournalError::Io {
+        path: runs.display().to_string(),
+        what: "read",
+        source,
+    };
+    let directories = match fs::read_dir(runs) {
+        Ok(directories) => directories,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(unreadable(error)),
+    };
+    let mut found = Vec::new();
+    for directory in directories {
+        found.extend(Run::load(&directory.map_err(unreadable)?.path()));
+    }
+    found.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Journal, is_in_use};
+    use super::*;
+
+    fn begun() -> Event {
+        Event::Begun {
+            run: "r".to_owned(),
+            who: "me@here".to_owned(),
+            member: "etcd-n1".to_owned(),
+            named: "n1".to_owned(),
+            cluster: "c1".to_owned(),
+            old_id: Some(MemberId(0xa1)),
+            place: "container".to_owned(),
+            stamp: "20261122T101530Z".to_owned(),
+            access_flags: Vec::new(),
+            aside_dir: Some("/mnt/b".to_owned()),
+            token: "first".to_owned(),
+            operation: None,
+            choices: None,
+            furthest: None,
+        }
+    }
+
+    fn resumed(furthest: Option<StepId>) -> Event {
+        Event::Resumed {
+            token: "second".to_owned(),
+            choices: None,
+            aside_dir: None,
+            furthest,
+        }
+    }
+
+    #[test]
+    fn a_torn_last_line_loses_only_itself() {
+        let runs = tempfile::tempdir().unwrap();
+        let journal = Journal::open(runs.path(), "r").unwrap();
+        journal.write(begun()).unwrap();
+        journal
+            .write(Event::Step {
+                step: StepId::Stop,
+                member: None,
+            })
+            .unwrap();
+        let path = journal.directory().join(JOURNAL);
+        drop(journal);
+        let text = fs::read(&path).unwrap();
+        fs::write(&path, &text[..text.len() - 9]).unwrap();
+
+        let journal = Journal::open(runs.path(), "r").unwrap();
+        journal.write(resumed(None)).unwrap();
+        let all = load_all(runs.path()).unwrap();
+        assert_eq!(all.len(), 1);
+        assert_eq!(all[0].step, None, "the torn entry is not believed");
+        assert_eq!(all[0].old_id, Some(MemberId(0xa1)));
+        assert!(all[0].is_unfinished());
+        assert_eq!(all[0].tokens, ["first", "second"]);
+        assert_eq!(all[0].aside_dir.as_deref(), Some("/mnt/b"));
+        journal
+            .write(Event::Finished {
+                outcome: Outcome::Replaced,
+            })
+            .unwrap();
+        assert!(!load_all(runs.path()).unwrap()[0].is_unfinished());
+    }
+
+    /// Otherwise data that the other machine has set aside would count as untouched.
+    #[test]
+    fn how_far_another_machine_may_have_got_outlives_the_process_that_took_it_over() {
+        let read = |events: &[Event]| {
+            let runs = tempfile::tempdir().unwrap();
+            let journal = Journal::open(runs.path(), "r").unwrap();
+            for event in events {
+                journal.write(event.clone()).unwrap();
+            }
+            load_all(runs.path()).unwrap().remove(0).furthest
+        };
+        let mut taken_over = begun();
+        if let Event::Begun { furthest, .. } = &mut taken_over {
+            *furthest = Some(StepId::Verify);
+        }
+        let lock = Event::Step {
+            step: StepId::Lock,
+            member: None,
+        };
+        assert_eq!(read(&[taken_over, lock.clone()]), Some(StepId::Verify));
+        let again = [begun(), lock, resumed(Some(StepId::Verify)), resumed(None)];
+        assert_eq!(read(&again), Some(StepId::Verify));
+    }
+
+    /// What is known of the first member must not be taken for the second one's.
+    #[test]
+    fn a_run_that_begins_again_keeps_only_what_was_set_aside() {
+        let runs = tempfile::tempdir().unwrap();
+        let journal = Journal::open(runs.path(), "r").unwrap();
+        let set_aside = ("/d/member".to_owned(), "/d/member.before-1".to_owned());
+        let events = [
+            begun(),
+            Event::Step {
+                step: StepId::Wait,
+                member: None,
+            },
+            Event::Saved {
+                restart_policy: "always".to_owned(),
+                was_running: true,
+            },
+            Event::SetAside {
+                from: set_aside.0.clone(),
+                to: set_aside.1.clone(),
+            },
+            Event::Added {
+                id: MemberId(0xa9),
+                learner: false,
+            },
+            Event::BegunAgain {
+                old_id: MemberId(0xa9),
+                stamp: "20261122T111530Z".to_owned(),
+            },
+        ];
+        for event in events {
+            journal.write(event).unwrap();
+        }
+        let run = load_all(runs.path()).unwrap().remove(0);
+        assert_eq!(run.old_id, Some(MemberId(0xa9)));
+        assert_eq!(
+            (run.furthest, run.added, run.restart_policy.clone()),
+            (None, None, None)
+        );
+        assert_eq!(run.set_aside, [set_aside]);
+        assert!(run.is_unfinished());
+    }
+
+    /// The step was interrupted after the copy, and then repeated.
+    #[test]
+    fn what_was_copied_away_is_where_its_copy_is() {
+        let (member, beside, copy) = ("/d/member", "/d/member.before-1", "/mnt/b/1/member");
+        let set_aside = || Event::SetAside {
+            from: member.to_owned(),
+            to: beside.to_owned(),
+        };
+        let copied = || Event::Copied {
+            from: beside.to_owned(),
+            to: copy.to_owned(),
+        };
+        let events = [begun(), set_aside(), copied(), set_aside(), copied()];
+        let entries = events.map(|event| Entry {
+            at: Timestamp::UNIX_EPOCH,
+            event,
+        });
+        let mut run = Run::default();
+        entries.iter().for_each(|entry| run.apply(entry));
+        assert_eq!(run.set_aside, [(member.to_owned(), copy.to_owned())]);
+    }
+
+    #[test]
+    fn only_its_owner_can_read_it_and_only_one_process_write_it() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let runs = tempfile::tempdir().unwrap();
+        let journal = Journal::open(runs.path(), "r").unwrap();
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        assert_eq!(mode(journal.directory()), 0o700);
+        assert_eq!(mode(&journal.directory().join(JOURNAL)), 0o600);
+        assert!(matches!(
+            Journal::open(runs.path(), "r"),
+            Err(JournalError::Busy { .. })
+        ));
+        assert!(is_in_use(runs.path(), "r").unwrap());
+        assert!(!is_in_use(runs.path(), "another").unwrap());
+        drop(journal);
+        // A program that another test starts has the lock, too, until it runs.
+        let mut looks = (0..200).map(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            is_in_use(runs.path(), "r").unwrap()
+        });
+        assert!(looks.any(|at_work| !at_work));
+    }
+}

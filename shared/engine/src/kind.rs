@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde::{Deserialize, Serialize};
+
+/// The operations, named after the commands that start them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// The default, because the first journal format has no other operation.
+    #[default]
+    Node,
+    Recover,
+}
+
+impl Kind {
+    pub const ALL: [Self; 2] = [Self::Node, Self::Recover];
+
+    /// The word for one run in messages.
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Node => "replacement",
+            Self::Recover => "recovery",
+        }
+    }
+
+    /// Whether no member is expected to answer while such a run is unfinished.
+    pub fn stops_cluster(self) -> bool {
+        self == Self::Recover
+    }
+}

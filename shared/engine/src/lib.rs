@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs every operation that changes a cluster.
+//!
+//! An [`Operation`] is a list of [`Step`]s with its refusals and its rollback. The engine does the
+//! rest: it shows the plan, asks for confirmation, writes the journal, keeps the locks alive, handles
+//! Ctrl-C, shows progress and prints the report. [`command`] has the entry points.
+
+mod backend;
+mod cluster;
+pub mod command;
+mod context;
+pub mod endpoints;
+pub mod exit;
+mod failure;
+pub mod interrupt;
+pub mod journal;
+mod kind;
+pub mod lock;
+mod operation;
+mod options;
+pub mod output;
+mod peers;
+mod plan;
+mod progress;
+mod report;
+pub mod run;
+mod step_id;
+pub mod target;
+
+pub use backend::{Backend, Network};
+pub use cluster::Cluster;
+pub use containers::docker::recreate::stamp;
+pub use context::{Context, Environment};
+pub use failure::{Failure, refuse};
+pub use kind::Kind;
+pub use operation::{Operation, Step, StepText, Steps};
+pub use options::{Choices, Options};
+pub use plan::{Plan, PlannedStep, Summary, Table};
+pub use report::Report;
+pub use step_id::StepId;

@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Takes, checks and releases the locks of a run.
+
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use base::retry::{PAUSE, Retry};
+use diagnosis::model::RefusalId;
+use node::NodeError;
+use node::view::LockHolder;
+
+use super::key::{self, Attempt};
+use crate::{Context, Failure, refuse};
+
+/// How long a request for the lock is repeated while the members may be electing a leader.
+const ELECTION_SECONDS: u32 = 15;
+
+/// The lease of a process that has exited expires within this time, even if a new leader restarts it.
+const EXPIRY: Duration = key::TIME_TO_LIVE.saturating_mul(2);
+
+impl Context {
+    pub fn is_locked(&self) -> bool {
+        self.is_locked
+    }
+
+    pub async fn lock(&mut self) -> Result<(), Failure> {
+        if !self.is_locked {
+            self.take_key().await?;
+            self.write_lock_file().await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`lock`](Self::lock), but without the key if there is no quorum. Restarting the stopped
+    /// member may be what restores it.
+    pub async fn lock_for_rollback(&mut self) -> Result<(), Failure> {
+        if self.is_locked || self.peers.has_survivor() {
+            return self.lock().await;
+        }
+        self.warn_without_key("no other member is healthy");
+        self.write_lock_file().await
+    }
+
+    fn warn_without_key(&self, reason: &str) {
+        self.warn(&match self.node {
+            Some(_) => {
+                format!("{reason}, so only the lock file on the node prevents a concurrent run")
+            }
+            None => format!("{reason}, so no lock prevents a concurrent run"),
+        });
+    }
+
+    /// The key of an earlier process of this run is taken over if the journal shows that the process
+    /// has exited, or else when its lease expires.
+    async fn take_key(&mut self) -> Result<(), Failure> {
+        let (began, exited) = (Instant::now(), self.run().tokens);
+        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut progress = None;
+        loop {
+            let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
+                Ok(client) => key::take(&client, &self.holder, &exited).await,
+                Err(error) => Err(error),
+            };
+            match attempt {
+                Ok(Attempt::Taken { lease }) => {
+                    self.lease.id.set(Some(lease));
+                    return Ok(());
+                }
+                Ok(Attempt::HeldBy(other)) if other.run != self.holder.run => {
+                    return refuse(other.refusal());
+                }
+                Ok(Attempt::HeldBy(other)) if began.elapsed() > EXPIRY => {
+                    return Err(self.taken_by(&other));
+                }
+                Ok(Attempt::HeldBy(_)) => {
+                    let text = "waiting for the lock of the previous process to expire";
+                    progress.get_or_insert_with(|| self.progress(text, None));
+                }
+                Err(error) if key::writes_are_forbidden(&error) => {
+                    self.warn_without_key(&format!("etcd rejects writes ({error})"));
+                    return Ok(());
+                }
+                Err(_) if retry.again() => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.pause().await?;
+        }
+    }
+
+    async fn write_lock_file(&mut self) -> Result<(), Failure> {
+        // Without a lease, nothing shows whether the process that wrote the file is still running.
+        if self.lease.id.get().is_none()
+            && let Some(left) = self.read_lock_file().await?
+            && left.run == self.holder.run
+            && left.token != self.holder.token
+            && !self.run().tokens.contains(&left.token)
+        {
+            let error = ShownError::failed(format!(
+                "another process, started by {}, may still be running this {}",
+                left.who,
+                self.run().operation.noun()
+            ));
+            return Err(Failure::LockLost(Box::new(error.hinted(format!(
+                "Resume on the machine where it was started. If you are sure that the process has \
+                 ended, delete `{}` in the member's data directory.",
+                node::LOCK_FILE
+            )))));
+        }
+        if let Some(node) = &self.node {
+            self.allow_full_disk(node.lock(&self.holder).await)?;
+        }
+        self.is_locked = true;
+        Ok(())
+    }
+
+    /// A full disk has no space for the files beside the data. The run continues without them if it
+    /// holds the key in etcd.
+    pub fn allow_full_disk(&self, written: Result<(), NodeError>) -> Result<(), Failure> {
+        match written {
+            Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
+                self.warn(&format!(
+                    "{error}. Until there is space, only this machine can resume the run"
+                ));
+                Ok(())
+            }
+            other => Ok(other?),
+        }
+    }
+
+    /// A run that has no place for a lock file counts as its holder.
+    async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
+        let Some(node) = &self.node else {
+            return Ok(Some(self.holder.clone()));
+        };
+        node.look_afresh();
+        let view = node.observe().await?;
+        if view.data.in_container_layer {
+            return Ok(Some(self.holder.clone()));
+        }
+        // A file that could not be read must not be taken for a missing one.
+        let unreadable = [RefusalId::HelperFailed, RefusalId::NoHelper];
+        let mut obstacles = view.obstacles.iter();
+        match obstacles.find(|obstacle| unreadable.contains(&obstacle.refusal)) {
+            Some(obstacle) if view.lock.is_none() => Err(Failure::failed(&obstacle.sentence)),
+            _ => Ok(view.lock),
+        }
+    }
+
+    /// Call this before every change. It fails after Ctrl-C, and unless this process holds the lock.
+    pub async fn may_change(&self) -> Result<(), Failure> {
+        self.check_stop()?;
+        self.check_lock(true).await
+    }
+
+    async fn check_lock(&self, is_interruptible: bool) -> Result<(), Failure> {
+        if self.lease.id.get().is_none() {
+            return self.check_lock_file().await;
+        }
+        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        loop {
+            let holder = async { Ok::<_, Failure>(key::holder(&self.survivor().await?).await?) };
+            match holder.await {
+                Ok(holder) => {
+                    return self
+                        .check_holder(holder, "the lock in etcd has expired or was deleted");
+                }
+                Err(failure) if !retry.again() => return Err(failure),
+                Err(_) if is_interruptible => self.pause().await?,
+                Err(_) => {
+                    self.peers.rotate();
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn check_lock_file(&self) -> Result<(), Failure> {
+        let missing = "the lock file in the data directory was deleted";
+        self.check_holder(self.read_lock_file().await?, missing)
+    }
+
+    fn check_holder(&self, holder: Option<LockHolder>, missing: &str) -> Result<(), Failure> {
+        match holder {
+            Some(holder) if holder.token == self.holder.token => Ok(()),
+            Some(other) => Err(self.taken_by(&other)),
+            None => Err(self.lock_lost(missing)),
+        }
+    }
+
+    /// Fails only if the lock is known to be lost. A rollback must also work without a quorum.
+    pub async fn check_lock_not_lost(&self) -> Result<(), Failure> {
+        let checked = match self.peers.has_survivor() {
+            true => self.check_lock(false).await,
+            false => self.check_lock_file().await,
+        };
+        match checked {
+            Err(failure @ Failure::LockLost(_)) => Err(failure),
+            _ => Ok(()),
+        }
+    }
+
+    /// Releases the locks that this process holds.
+    pub(crate) async fn unlock(&mut self) -> Result<(), Failure> {
+        let has_lease = self.lease.id.get().is_some();
+        if !self.is_locked && !has_lease {
+            return Ok(());
+        }
+        let mut released = self.release_key().await;
+        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        while released.is_err() && retry.again() {
+            // A member that was just restarted may be needed for the quorum.
+            tokio::time::sleep(PAUSE).await;
+            self.observe(false).await?;
+            released = self.release_key().await;
+        }
+        // Any other key belongs to an earlier process of this run, and expires.
+        if has_lease {
+            released?;
+        }
+        if let Some(node) = self.node.as_ref().filter(|_| self.is_locked) {
+            node.release().await?;
+        }
+        self.is_locked = false;
+        Ok(())
+    }
+
+    /// Releases the key in etcd, and leaves the lock file.
+    pub(crate) async fn release_key(&self) -> Result<(), Failure> {
+        let (client, tokens) = (self.survivor().await?, self.run().tokens);
+        let is_ours =
+            |holder: &LockHolder| holder.run == self.holder.run && tokens.contains(&holder.token);
+        match key::release(&client, is_ours).await {
+            Err(error) if !key::writes_are_forbidden(&error) => return Err(error.into()),
+            _ => {}
+        }
+        if let Some(lease) = self.lease.id.take() {
+            // The lease expires if this fails.
+            let _ = client.lease_revoke(lease).await;
+        }
+        Ok(())
+    }
+
+    fn taken_by(&self, other: &LockHolder) -> Failure {
+        let LockHolder {
+            run, who, since, ..
+        } = other;
+        self.lock_lost(&match *run == self.holder.run {
+            true => format!(
+                "another process is running this {}, which {who} started at {since}",
+                self.run().operation.noun()
+            ),
+            false => format!("run {run}, which {who} started at {since}, has taken the lock"),
+        })
+    }
+
+    fn lock_lost(&self, reason: &str) -> Failure {
+        Failure::LockLost(Box::new(ShownError::failed(reason).hinted(format!(
+            "Nothing more was changed. Check who holds the lock:\n  {}\nIf nobody does, \
+             resume:\n  {}",
+            self.options.command("status"),
+            self.resume_command()
+        ))))
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Renews the lease of the lock in etcd while a step runs.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+
+use super::key::TIME_TO_LIVE;
+use crate::Cluster;
+
+/// The time that a renewal may take, regardless of `--command-timeout`.
+const ANSWER: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub struct Lease {
+    /// `None` before the lock is taken, and if an alarm forbids writes.
+    pub id: Cell<Option<i64>>,
+    /// The members through which it is renewed.
+    pub endpoints: RefCell<Vec<String>>,
+}
+
+impl Lease {
+    /// A failed renewal is not reported here. The next check of the lock detects an expiry.
+    pub async fn keep_alive(&self, cluster: &Cluster) -> std::convert::Infallible {
+        let mut is_kept = true;
+        loop {
+            tokio::time::sleep(pause(is_kept)).await;
+            is_kept = match self.id.get() {
+                Some(lease) => self.renew(cluster, lease).await,
+                None => true,
+            };
+        }
+    }
+
+    /// Asks all members at once, so that a silent one cannot use up the remaining time.
+    async fn renew(&self, cluster: &Cluster, lease: i64) -> bool {
+        let endpoints = self.endpoints.borrow().clone();
+        let asked = endpoints.iter().map(|endpoint| async move {
+            let client = cluster.client(endpoint).await?;
+            client.lease_keep_alive(lease).await
+        });
+        let mut answers: FuturesUnordered<_> = asked.collect();
+        let first = async {
+            while let Some(answer) = answers.next().await {
+                // An expired lease has no seconds left.
+                if answer.is_ok_and(|seconds| seconds > 0) {
+                    return true;
+                }
+            }
+            false
+        };
+        tokio::time::timeout(ANSWER, first).await.unwrap_or(false)
+    }
+}
+
+/// The time until the next renewal. It is short after a failure, such as during an election.
+fn pause(is_kept: bool) -> Duration {
+    if is_kept {
+        TIME_TO_LIVE / 4
+    } else {
+        Duration::from_secs(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An election takes up to twice the election timeout, which is 5 s on RKE's and kubespray's clusters.
+    #[test]
+    fn it_outlives_an_election() {
+        let election = Duration::from_secs(10);
+        let last_kept_before = pause(true) + ANSWER;
+        assert!(last_kept_before + election + pause(false) + ANSWER < TIME_TO_LIVE);
+    }
+}

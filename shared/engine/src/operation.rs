@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What an operation must provide to run on the engine.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::model::Refusal;
+
+use crate::journal::Outcome;
+use crate::{Context, Failure, Report, StepId, Summary};
+
+pub type Steps<O> = Vec<Box<dyn Step<O>>>;
+
+/// A change to a cluster, together with its latest observation of that cluster.
+#[async_trait(?Send)]
+pub trait Operation: Sized {
+    fn context(&self) -> &Context;
+
+    fn context_mut(&mut self) -> &mut Context;
+
+    /// The part of the plan above the steps, and the refusals that apply now.
+    fn summary(&self) -> Summary;
+
+    /// The engine asks again after every step, so a step may change the ones that follow it.
+    fn steps(&self) -> Steps<Self>;
+
+    /// Stores what the operation keeps beside the journal. It is called before each step begins.
+    fn checkpoint(&mut self, _next: StepId) -> Result<(), ShownError> {
+        Ok(())
+    }
+
+    /// Whether [`roll_back`](Self::roll_back) is worth suggesting.
+    fn can_roll_back(&self) -> bool;
+
+    /// Why a rollback is impossible, if that is known before the user is asked to confirm it.
+    fn rollback_refusal(&self) -> Option<Refusal> {
+        None
+    }
+
+    /// Undoes an unfinished run as far as possible. Returns the outcome and a sentence about it.
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure>;
+
+    /// Restores the previous state after a step was refused. Returns false if it is too late.
+    async fn undo_refused(&mut self) -> Result<bool, Failure>;
+
+    /// Describes the result after the last step.
+    fn report(&self) -> Result<Report, ShownError>;
+}
+
+/// One change, with its arguments.
+///
+/// A step detects whether it is already done, so resuming a run needs no code of its own.
+#[async_trait(?Send)]
+pub trait Step<O> {
+    fn id(&self) -> StepId;
+
+    /// The member, if the operation takes this step once for each of several members.
+    fn member(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether a rollback after this step restores the previous state.
+    fn is_reversible(&self) -> bool {
+        false
+    }
+
+    fn is_done(&self, operation: &O) -> bool;
+
+    /// Only called for a step that is not done.
+    fn describe(&self, operation: &O) -> StepText;
+
+    /// Must be safe to repeat after an interruption at any point.
+    async fn run(&self, operation: &mut O) -> Result<(), Failure>;
+}
+
+/// A step as the plan shows it.
+#[derive(Default)]
+pub struct StepText {
+    pub effect: String,
+    /// The equivalent manual commands.
+    pub commands: Vec<String>,
+}
+
+impl StepText {
+    pub fn new(effect: impl Into<String>, commands: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            effect: effect.into(),
+            commands: commands.into_iter().collect(),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The flags that all operations share, and the commands that repeat them.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base::shell::quote;
+use diagnosis::model::RefusalId;
+use node::NodeRequest;
+use serde::{Deserialize, Serialize};
+
+const DEFAULT_WAIT: Duration = Duration::from_secs(1800);
+
+/// The flags that the journal stores, so that `resume` needs none of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Choices {
+    pub overridden: Vec<RefusalId>,
+    pub no_learner: bool,
+    /// The names or ids of other broken members to remove together with the target.
+    pub also_remove: Vec<String>,
+    pub snapshot_dir: Option<PathBuf>,
+    pub helper_binary: Option<PathBuf>,
+    pub wait: Option<Duration>,
+    pub dial_timeout: Option<Duration>,
+    pub command_timeout: Option<Duration>,
+    pub request_timeout: Option<Duration>,
+}
+
+impl Choices {
+    /// Adds the choices with which a run was started. A value that was given again takes precedence.
+    #[must_use]
+    pub fn or(self, earlier: Self) -> Self {
+        fn union<T: Ord>(mut all: Vec<T>, more: Vec<T>) -> Vec<T> {
+            all.extend(more);
+            all.sort();
+            all.dedup();
+            all
+        }
+        Self {
+            overridden: union(self.overridden, earlier.overridden),
+            no_learner: self.no_learner || earlier.no_learner,
+            also_remove: union(self.also_remove, earlier.also_remove),
+            snapshot_dir: self.snapshot_dir.or(earlier.snapshot_dir),
+            helper_binary: self.helper_binary.or(earlier.helper_binary),
+            wait: self.wait.or(earlier.wait),
+            dial_timeout: self.dial_timeout.or(earlier.dial_timeout),
+            command_timeout: self.command_timeout.or(earlier.command_timeout),
+            request_timeout: self.request_timeout.or(earlier.request_timeout),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    pub choices: Choices,
+    /// The directory of the journals.
+    pub runs: PathBuf,
+    /// A directory on another file system of the node, to which the old data is moved.
+    pub aside_dir: Option<String>,
+    /// The access flags, quoted for a shell.
+    pub access_flags: Vec<String>,
+}
+
+impl Options {
+    pub fn overrides(&self, id: RefusalId) -> bool {
+        self.choices.overridden.contains(&id)
+    }
+
+    /// How long a step may wait for a member.
+    pub fn wait(&self) -> Duration {
+        self.choices.wait.unwrap_or(DEFAULT_WAIT)
+    }
+
+    pub fn snapshot_dir(&self) -> PathBuf {
+        let beside_journals = || self.runs.with_file_name("snapshots");
+        let chosen = self.choices.snapshot_dir.clone();
+        chosen.unwrap_or_else(beside_journals)
+    }
+
+    /// Adds the member's node to the access flags if only the member list leads to it, because that
+    /// list no longer does after the removal.
+    pub fn remember_node(&mut self, request: &NodeRequest<'_>) {
+        let node = request
+            .discovered_node()
+            .filter(|node| node.is_from_member_list);
+        if let Some(Ok(machine)) = node.map(|node| node.machine) {
+            let destination = machine.name().trim_start_matches("ssh://");
+            self.access_flags
+                .push(format!("--ssh {}", quote(destination)));
+        }
+    }
+
+    pub fn health_command(&self) -> String {
+        self.with_access("kubectl etcd-health".to_owned(), [])
+    }
+
+    /// A command of this plugin with the access flags in use.
+    pub fn command(&self, arguments: &str) -> String {
+        self.with_access(format!("kubectl etcd-replace {arguments}"), [])
+    }
+
+    /// It repeats every flag, so that it also works on a machine without the journal.
+    pub fn resume_command(&self, name: &str) -> String {
+        let choices = &self.choices;
+        let wait = choices
+            .wait
+            .map(|wait| format!("--wait {}s", wait.as_secs()));
+        let flags = [
+            self.aside_flag(),
+            path_flag("--snapshot-dir", choices.snapshot_dir.as_deref()),
+            choices.no_learner.then(|| "--no-learner".to_owned()),
+            self.helper_flag(),
+            wait,
+        ];
+        let removed = choices.also_remove.iter();
+        let removed = removed.map(|name| Some(format!("--also-remove {}", quote(name))));
+        let overrides = choices.overridden.iter();
+        let overrides = overrides.map(|id| id.override_flag().map(str::to_owned));
+        let flags = flags.into_iter().chain(removed).chain(overrides);
+        self.command_on("resume", name, flags)
+    }
+
+    pub fn rollback_command(&self, name: &str) -> String {
+        self.command_on("rollback", name, [self.helper_flag()])
+    }
+
+    pub fn cleanup_command(&self, member: &str) -> String {
+        self.command_on("cleanup", member, [self.aside_flag(), self.helper_flag()])
+    }
+
+    fn helper_flag(&self) -> Option<String> {
+        path_flag("--helper-binary", self.choices.helper_binary.as_deref())
+    }
+
+    fn aside_flag(&self) -> Option<String> {
+        path_flag("--aside-dir", self.aside_dir.as_deref().map(Path::new))
+    }
+
+    fn command_on(
+        &self,
+        verb: &str,
+        name: &str,
+        flags: impl IntoIterator<Item = Option<String>>,
+    ) -> String {
+        let command = format!("kubectl etcd-replace {verb} {}", quote(name));
+        self.with_access(command, flags)
+    }
+
+    fn with_access(
+        &self,
+        command: String,
+        flags: impl IntoIterator<Item = Option<String>>,
+    ) -> String {
+        let flags = flags.into_iter().flatten();
+        let flags = flags.chain(self.access_flags.iter().cloned());
+        flags.fold(command, |command, flag| format!("{command} {flag}"))
+    }
+}
+
+fn path_flag(flag: &str, path: Option<&Path>) -> Option<String> {
+    Some(format!("{flag} {}", quote(&path?.to_string_lossy())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_resume_command_repeats_every_flag() {
+        let options = Options {
+            choices: Choices {
+                overridden: vec![RefusalId::NoRoom, RefusalId::HashUnknown],
+                no_learner: true,
+                ..Choices::default()
+            },
+            aside_dir: Some("/mnt/old data".to_owned()),
+            access_flags: vec!["--docker-host ssh://root@10.0.0.2".to_owned()],
+            ..Options::default()
+        };
+        assert_eq!(
+            options.resume_command("etcd-n2"),
+            "kubectl etcd-replace resume etcd-n2 --aside-dir '/mnt/old data' --no-learner \
+             --even-if-no-room --even-if-not-compared --docker-host ssh://root@10.0.0.2"
+        );
+        assert_eq!(
+            options.rollback_command("etcd-n2"),
+            "kubectl etcd-replace rollback etcd-n2 --docker-host ssh://root@10.0.0.2"
+        );
+    }
+
+    #[test]
+    fn earlier_choices_apply_unless_they_are_given_again() {
+        let earlier = Choices {
+            overridden: vec![RefusalId::NoRoom],
+            also_remove: vec!["n3".to_owned()],
+            wait: Some(Duration::from_secs(5)),
+            ..Choices::default()
+        };
+        assert_eq!(Choices::default().or(earlier.clone()), earlier);
+        let given = Choices {
+            wait: Some(DEFAULT_WAIT),
+            ..earlier.clone()
+        };
+        assert_eq!(given.clone().or(earlier), given);
+    }
+}

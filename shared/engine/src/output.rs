@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Prints plans, reports, refusals and tables. With `--plain`, it prints sentences instead of columns.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use base::wrap::Room;
+use clap::ValueEnum;
+use cli::invocation::in_own_words;
+use cli::output::{Printer, Style};
+use diagnosis::model::Refusal;
+use serde::Serialize;
+
+use crate::{Plan, Report, Table};
+
+/// The values of `-o`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Human-readable text
+    #[default]
+    Text,
+    /// The data as JSON
+    Json,
+    /// The data as YAML
+    Yaml,
+}
+
+/// Prints a value as YAML, or else as JSON.
+pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<(), ShownError> {
+    let broken = |error: String| ShownError::failed("cannot write the result").caused_by(error);
+    // A writer for each type would make the binary larger.
+    let value = serde_json::to_value(value).map_err(|e| broken(e.to_string()))?;
+    printer.data(&match format {
+        Format::Yaml => serde_saphyr::to_string(&value).map_err(|e| broken(e.to_string()))?,
+        _ => format!("{value:#}"),
+    });
+    Ok(())
+}
+
+pub fn refusals(printer: Printer, refusals: &[Refusal]) {
+    for (index, refusal) in refusals.iter().enumerate() {
+        if index > 0 {
+            printer.note("");
+        }
+        match refusal
+            .override_flag
+            .as_ref()
+            .filter(|_| refusal.overridden)
+        {
+            Some(flag) => printer.warning(&format!("overridden by {flag}: {}", refusal.sentence)),
+            None => printer.error(&refusal.to_error()),
+        }
+    }
+}
+
+pub fn plan(printer: Printer, plan: &Plan) {
+    let summary = &plan.summary;
+    if summary.title.is_empty() {
+        return;
+    }
+    let mut lines = vec![match printer.is_plain() {
+        true => format!("Plan: {}.", summary.title),
+        false => Style::Heading.paint(&summary.title),
+    }];
+    lines.extend(facts(printer, &summary.facts));
+    if !summary.table.rows.is_empty() {
+        lines.push(format!("\n{}", table(printer, &summary.table)));
+    }
+    lines.push(String::new());
+    for note in &summary.notes {
+        lines.push(format!("Note: {}\n", wrap(printer, note, 6)));
+    }
+    for (number, step) in (1..).zip(&plan.steps) {
+        let effect = match step.is_done {
+            true => "nothing to do",
+            false => &step.effect,
+        };
+        if printer.is_plain() {
+            let count = plan.steps.len();
+            lines.push(format!("Step {number} of {count}, {}: {effect}", step.step));
+            lines.extend(step.commands.iter().map(|line| format!("Command: {line}")));
+        } else {
+            let name = Style::Heading.paint(format!("{:<11}", step.step));
+            lines.push(format!("{number:>2} {name} {}", wrap(printer, effect, 15)));
+            lines.extend(
+                step.commands
+                    .iter()
+                    .map(|line| format!("{:15}$ {line}", "")),
+            );
+        }
+    }
+    printer.data(&in_own_words(lines.join("\n").trim_end()));
+}
+
+pub fn report(
+    printer: Printer,
+    format: Format,
+    report: &Report,
+    took: Duration,
+) -> Result<(), ShownError> {
+    if format == Format::Text {
+        let files = [
+            ("snapshot", report.snapshot.as_ref()),
+            ("journal", Some(&report.journal)),
+        ];
+        let files = files.map(|(label, path)| Some((label, path?.display().to_string())));
+        let mut all = report.facts.clone();
+        all.extend(files.into_iter().flatten());
+        let mut lines = vec![format!(
+            "{} {} in {:.1} s: {}",
+            Style::Good.paint(report.outcome),
+            report.subject,
+            took.as_secs_f64(),
+            report.result
+        )];
+        lines.extend(
+            all.iter()
+                .map(|(label, value)| format!("  {label}: {value}")),
+        );
+        lines.extend(report.next.iter().map(|text| format!("\n{text}")));
+        printer.text(&lines.join("\n"));
+    } else {
+        data(printer, format, report)?;
+    }
+    for warning in &report.warnings {
+        printer.warning(warning);
+    }
+    Ok(())
+}
+
+fn facts(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
+    let line = |(label, value): &(&str, String)| match printer.is_plain() {
+        true => format!("{label}: {value}"),
+        false => format!("  {label}: {}", wrap(printer, value, label.len() + 4)),
+    };
+    facts.iter().map(line).collect()
+}
+
+fn wrap(printer: Printer, text: &str, indent: usize) -> String {
+    let columns = printer.stdout_columns().filter(|_| !printer.is_plain());
+    let lines = Room::of(columns).lines(text, indent);
+    lines.join(&format!("\n{:indent$}", ""))
+}
+
+pub fn table(printer: Printer, table: &Table) -> String {
+    let header: Vec<_> = table
+        .columns
+        .iter()
+        .map(|name| (*name).to_owned())
+        .collect();
+    let rows = || std::iter::once(&header).chain(&table.rows);
+    let sentence = |row: &Vec<String>| {
+        let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
+        let cells = cells.map(|(name, cell)| format!("{} {cell}", name.to_lowercase()));
+        cells.collect::<Vec<_>>().join(", ")
+    };
+    let width =
+        |column| rows().map(move |row| row.get(column).map_or(0, |c: &String| c.chars().count()));
+    let widths: Vec<_> = (0..header.len())
+        .map(|column| width(column).max().unwrap_or(0))
+        .collect();
+    let padded = |row: &Vec<String>| {
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| format!("{cell:width$}  "));
+        cells.collect::<String>().trim_end().to_owned()
+    };
+    let lines: Vec<_> = match printer.is_plain() {
+        true => table.rows.iter().map(sentence).collect(),
+        false => rows().map(padded).collect(),
+    };
+    lines.join("\n")
+}

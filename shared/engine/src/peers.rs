@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The members that an operation leaves running, through which it talks to the cluster.
+
+use std::cell::Cell;
+
+use base::error::ShownError;
+use base::retry::{PAUSE, Retry};
+use cluster::etcd::EtcdClient;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{ClusterId, ListedMember, MemberId, Observation};
+use diagnosis::view::{ClusterView, MemberView, Target, followed_leader, labels};
+
+use crate::{Context, Failure};
+
+/// How long a lost quorum may take to show after a step has failed because of it.
+const QUORUM_LOSS_SECONDS: u32 = 5;
+
+#[derive(Default)]
+pub(crate) struct Peers {
+    /// The member that the operation changes. It is empty if all members keep running.
+    target: Target,
+    cluster: Option<ClusterId>,
+    /// The endpoints of the healthy voters, the most advanced first.
+    healthy: Vec<String>,
+    has_leader: bool,
+    /// The labels of all other members, and of those that are known to be down.
+    others: String,
+    down: String,
+    turn: Cell<usize>,
+}
+
+impl Peers {
+    pub fn rotate(&self) {
+        self.turn.set(self.turn.get() + 1);
+    }
+
+    pub fn has_survivor(&self) -> bool {
+        !self.healthy.is_empty()
+    }
+}
+
+impl Context {
+    /// Selects the members to talk to: the healthy voters other than `target`.
+    pub fn set_peers(&mut self, observation: &Observation, target: &Target) {
+        let candidate = Candidate::new(ClusterView::new(observation), target.clone());
+        let endpoint = |member: &MemberView<'_>| member.seen.endpoint.clone();
+        let mut survivors: Vec<_> = candidate.survivors().collect();
+        survivors.sort_by_key(|member| {
+            std::cmp::Reverse(member.seen.status.value().map(|s| s.raft_applied_index))
+        });
+        // An election makes all members look unhealthy, so the lease is renewed through any of them.
+        *self.lease.endpoints.borrow_mut() = candidate.others().filter_map(endpoint).collect();
+        self.peers = Peers {
+            target: target.clone(),
+            cluster: observation.cluster_id,
+            healthy: survivors.into_iter().filter_map(endpoint).collect(),
+            has_leader: followed_leader(observation).is_some(),
+            others: labels(candidate.others()),
+            down: labels(candidate.voters_to_bring_back()),
+            turn: self.peers.turn.clone(),
+        };
+    }
+
+    /// Asks the members again. With `hashes`, each of them reads its whole database.
+    pub async fn observe(&mut self, hashes: bool) -> Result<Observation, ShownError> {
+        let observation = self.cluster.observe_members(hashes).await?;
+        self.set_peers(&observation, &self.peers.target.clone());
+        Ok(observation)
+    }
+
+    /// A client of a healthy member. Each [`pause`](Self::pause) selects the next one.
+    pub async fn survivor(&self) -> Result<EtcdClient, ShownError> {
+        Ok(self.cluster.client(self.survivor_endpoint()?).await?)
+    }
+
+    pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {
+        let Peers { healthy, turn, .. } = &self.peers;
+        let endpoint = healthy.get(turn.get() % healthy.len().max(1));
+        Ok(endpoint.ok_or_else(|| self.no_survivor())?)
+    }
+
+    /// Names the members to bring back. If none is known to be down, the network may be at fault, and
+    /// restarting a running member would cost the quorum.
+    pub fn no_survivor(&self) -> ShownError {
+        match self.peers.down.as_str() {
+            "" => ShownError::failed(
+                "no member confirms a read; the connection from this machine may have failed",
+            )
+            .hinted(format!(
+                "Check {} on their nodes. Start only members that are not running, then resume.",
+                self.peers.others
+            )),
+            down => ShownError::failed(format!("the cluster has no quorum without {down}"))
+                .hinted(format!("Bring back {down}, then resume.")),
+        }
+    }
+
+    /// If a step failed because the quorum was lost, reports that instead of the symptom.
+    pub(crate) async fn find_cause(&mut self, failure: Failure) -> Failure {
+        let error = match failure {
+            Failure::Failed(error) if self.peers.cluster.is_some() => error,
+            other => return other,
+        };
+        let mut retry = Retry::for_seconds(QUORUM_LOSS_SECONDS);
+        loop {
+            let _ = self.observe(false).await;
+            if !self.peers.has_leader && !self.peers.has_survivor() {
+                break;
+            }
+            if self.stop.is_set() || !retry.again() {
+                return Failure::Failed(error);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        let cause = self.no_survivor();
+        if cause.message() == error.message() {
+            return cause.into();
+        }
+        let cause = cause.caused_by(error.message());
+        error.hints().iter().fold(cause, ShownError::hinted).into()
+    }
+
+    /// The member list on which all healthy members agree.
+    ///
+    /// etcd 3.4 answers from its own memory even when it is isolated, so a linearizable read comes first.
+    pub async fn current_list(&self) -> Result<Vec<ListedMember>, ShownError> {
+        let mut agreed: Option<(&String, Vec<ListedMember>)> = None;
+        let ids = |list: &[ListedMember]| {
+            let mut ids: Vec<MemberId> = list.iter().map(|member| member.id).collect();
+            ids.sort_unstable();
+            ids
+        };
+        for endpoint in &self.peers.healthy {
+            let client = self.cluster.client(endpoint).await?;
+            let cluster = client.read(false).await?.header.cluster_id;
+            if Some(cluster) != self.peers.cluster {
+                return Err(ShownError::failed(format!(
+                    "{endpoint} answers for another cluster, {cluster}"
+                )));
+            }
+            let (_, list) = client.member_list(true).await?;
+            let (first, expected) = agreed.get_or_insert_with(|| (endpoint, list.clone()));
+            if ids(&list) != ids(expected) {
+                return Err(ShownError::failed(format!(
+                    "the member lists of {first} and {endpoint} differ"
+                )));
+            }
+        }
+        let (_, list) = agreed.ok_or_else(|| self.no_survivor())?;
+        Ok(list)
+    }
+}

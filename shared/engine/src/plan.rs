@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The plan that the user sees before anything is changed.
+
+use diagnosis::model::{ClusterId, Refusal};
+use serde::Serialize;
+
+use crate::{Kind, Operation, StepId, StepText};
+
+#[derive(Debug, Serialize)]
+pub struct Plan {
+    pub operation: Kind,
+    #[serde(flatten)]
+    pub summary: Summary,
+    pub steps: Vec<PlannedStep>,
+}
+
+/// What an operation says about itself in the plan.
+#[derive(Debug, Default, Serialize)]
+pub struct Summary {
+    pub schema: &'static str,
+    pub cluster_id: Option<ClusterId>,
+    /// What the operation does, such as `replace member "n1"`. No text is shown if it is empty.
+    #[serde(skip)]
+    pub title: String,
+    /// What the user must type to confirm.
+    #[serde(skip)]
+    pub confirmation: String,
+    /// Labels and their values.
+    #[serde(skip)]
+    pub facts: Vec<(&'static str, String)>,
+    #[serde(skip)]
+    pub table: Table,
+    /// The JSON fields that only this operation has.
+    #[serde(flatten)]
+    pub details: serde_json::Value,
+    /// What the user should know before confirming.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    pub refusals: Vec<Refusal>,
+}
+
+#[derive(Debug, Default)]
+pub struct Table {
+    pub columns: &'static [&'static str],
+    pub rows: Vec<Vec<String>>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct PlannedStep {
+    pub step: StepId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    pub is_done: bool,
+    pub is_reversible: bool,
+    pub effect: String,
+    /// The equivalent manual commands.
+    pub commands: Vec<String>,
+}
+
+impl Plan {
+    pub fn of<O: Operation>(operation: &O) -> Self {
+        let steps = operation.steps().into_iter().map(|step| {
+            let is_done = step.is_done(operation);
+            let StepText { effect, commands } = match is_done {
+                true => StepText::default(),
+                false => step.describe(operation),
+            };
+            PlannedStep {
+                step: step.id(),
+                member: step.member(),
+                is_done,
+                is_reversible: step.is_reversible(),
+                effect,
+                commands,
+            }
+        });
+        Self {
+            operation: operation.context().run().operation,
+            summary: operation.summary(),
+            steps: steps.collect(),
+        }
+    }
+
+    /// Whether a refusal applies that the user has not overridden.
+    pub fn is_refused(&self) -> bool {
+        self.summary
+            .refusals
+            .iter()
+            .any(|refusal| !refusal.overridden)
+    }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The lines that show which step is running and what it is waiting for.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use cli::output::Printer;
+use indicatif::{ProgressBar, WeakProgressBar};
+
+use crate::StepId;
+
+/// A step that takes longer than this says what it is waiting for.
+const SILENCE: Duration = Duration::from_secs(2);
+/// A message that changes all the time, such as a byte count, is printed at this interval.
+const CHANGED_INTERVAL: Duration = Duration::from_secs(10);
+const UNCHANGED_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// The running step, after the steps that contain it.
+    steps: RefCell<Vec<RunningStep>>,
+    bars: RefCell<Vec<WeakProgressBar>>,
+}
+
+struct RunningStep {
+    id: StepId,
+    member: Option<String>,
+    began: Instant,
+    printed: Option<(Instant, String)>,
+}
+
+impl RunningStep {
+    fn line(&self, text: &str) -> String {
+        match &self.member {
+            Some(member) => format!("{:>11}  {member}: {text}", self.id),
+            None => format!("{:>11}  {text}", self.id),
+        }
+    }
+
+    /// The line to print at `now`, if one is due.
+    fn waiting_line(&mut self, message: String, now: Instant) -> Option<String> {
+        let (since, interval) = match &self.printed {
+            None => (self.began, SILENCE),
+            Some((at, printed)) if *printed == message => (*at, UNCHANGED_INTERVAL),
+            Some((at, _)) => (*at, CHANGED_INTERVAL),
+        };
+        let line = (now >= since + interval).then(|| self.line(&message))?;
+        self.printed = Some((now, message));
+        Some(line)
+    }
+}
+
+impl Progress {
+    pub fn begin(&self, id: StepId, member: Option<String>) {
+        let mut steps = self.steps.borrow_mut();
+        let member = member.or_else(|| steps.last()?.member.clone());
+        steps.push(RunningStep {
+            id,
+            member,
+            began: Instant::now(),
+            printed: None,
+        });
+    }
+
+    /// Ends the innermost step, and returns the line that reports its success.
+    pub fn end(&self) -> Option<String> {
+        let step = self.steps.borrow_mut().pop()?;
+        let seconds = step.began.elapsed().as_secs_f64();
+        Some(step.line(&format!("done in {seconds:.1} s")))
+    }
+
+    pub fn show(&self, bar: ProgressBar) -> ProgressBar {
+        let mut bars = self.bars.borrow_mut();
+        bars.retain(|bar| bar.upgrade().is_some());
+        bars.push(bar.downgrade());
+        bar
+    }
+
+    fn bar(&self) -> Option<ProgressBar> {
+        self.bars
+            .borrow()
+            .iter()
+            .rev()
+            .find_map(|bar| bar.upgrade())
+    }
+
+    pub fn suspend(&self, print: impl FnOnce()) {
+        match self.bar() {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
+    /// Prints what a slow step is waiting for, unless a bar on the terminal already shows it.
+    pub async fn report_waits(&self, printer: Printer) -> Infallible {
+        loop {
+            tokio::time::sleep(SILENCE / 8).await;
+            let (bar, mut steps) = (self.bar(), self.steps.borrow_mut());
+            let is_shown = bar.as_ref().is_some_and(|bar| !bar.is_hidden());
+            let Some(step) = steps.last_mut().filter(|_| !is_shown) else {
+                continue;
+            };
+            let message = bar.map_or_else(|| step.id.activity().to_owned(), |bar| bar.message());
+            if let Some(line) = step.waiting_line(message, Instant::now()) {
+                printer.note(&line);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_step_reports_after_two_seconds_and_then_rarely() {
+        let began = Instant::now();
+        let mut step = RunningStep {
+            id: StepId::Stop,
+            member: Some("n2".to_owned()),
+            began,
+            printed: None,
+        };
+        let mut at = |seconds, message: &str| {
+            step.waiting_line(message.to_owned(), began + Duration::from_secs(seconds))
+        };
+        assert_eq!(at(1, "a"), None);
+        assert_eq!(at(2, "a").as_deref(), Some("       stop  n2: a"));
+        assert_eq!((at(5, "b"), at(30, "a")), (None, None));
+        assert!(at(31, "b").is_some() && at(91, "b").is_some());
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The result of a finished run.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::journal::Outcome;
+use crate::{Context, Kind};
+
+#[derive(Debug, Serialize)]
+pub struct Report {
+    pub schema: &'static str,
+    pub operation: Kind,
+    pub outcome: Outcome,
+    /// The object of the outcome, such as `member "n1"`.
+    #[serde(skip)]
+    pub subject: String,
+    /// What was verified.
+    #[serde(skip)]
+    pub result: String,
+    /// Labels and their values.
+    #[serde(skip)]
+    pub facts: Vec<(&'static str, String)>,
+    /// The JSON fields that only this operation has.
+    #[serde(flatten)]
+    pub details: serde_json::Value,
+    pub snapshot: Option<PathBuf>,
+    pub journal: PathBuf,
+    /// Paragraphs about what the user should do next.
+    #[serde(skip)]
+    pub next: Vec<String>,
+    #[serde(skip)]
+    pub warnings: Vec<String>,
+}
+
+impl Report {
+    /// A report with the files of this run, which the operation completes.
+    pub fn new(context: &Context, schema: &'static str, outcome: Outcome) -> Self {
+        let run = context.run();
+        Self {
+            schema,
+            operation: run.operation,
+            outcome,
+            subject: String::new(),
+            result: String::new(),
+            facts: Vec::new(),
+            details: serde_json::Value::Null,
+            snapshot: run.snapshot,
+            journal: run.folder,
+            next: Vec::new(),
+            warnings: Vec::new(),
+        }
+    }
+}

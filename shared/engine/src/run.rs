@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The loop that takes the steps of an operation and records them in the journal.
+
+use std::rc::Rc;
+
+use base::error::ShownError;
+
+use crate::journal::{Event, Outcome};
+use crate::{Failure, Operation, Report, Step, StepId};
+
+/// Why a run stopped before its end.
+#[derive(Debug)]
+pub struct Halt {
+    /// `None` if no step was running.
+    pub step: Option<StepId>,
+    pub failure: Failure,
+}
+
+impl<E: Into<Failure>> From<E> for Halt {
+    fn from(error: E) -> Self {
+        Self {
+            step: None,
+            failure: error.into(),
+        }
+    }
+}
+
+/// Takes every step that is not done. After a refusal, the previous state is restored if possible.
+pub async fn execute<O: Operation>(operation: &mut O) -> Result<Report, Halt> {
+    with_journal(operation, async |operation| {
+        let mut position = 0;
+        while let Some(step) = operation.steps().into_iter().nth(position) {
+            position += 1;
+            if !step.is_done(operation)
+                && let Err(failure) = take(operation, step.as_ref()).await
+            {
+                let failure = after_failure(operation, failure).await;
+                let step = Some(step.id());
+                return Err(Halt { step, failure });
+            }
+        }
+        let report = operation.report()?;
+        let context = operation.context();
+        if context.is_locked() {
+            // The lock file and the helpers may belong to another process by now.
+            context.check_lock_not_lost().await?;
+        }
+        finish(operation, report.outcome).await?;
+        Ok(report)
+    })
+    .await
+}
+
+/// Undoes an unfinished run as far as possible, and returns a sentence about the result.
+pub async fn roll_back<O: Operation>(operation: &mut O) -> Result<String, Halt> {
+    with_journal(operation, async |operation| {
+        match operation.roll_back().await {
+            Ok((outcome, sentence)) => {
+                finish(operation, outcome).await?;
+                Ok(sentence)
+            }
+            Err(failure) => {
+                // The run keeps its lock file. The key would only delay the next command.
+                if operation.context().is_locked() {
+                    let _ = operation.context().release_key().await;
+                }
+                Err(failure.into())
+            }
+        }
+    })
+    .await
+}
+
+/// Opens the journal, and keeps the lock and the progress lines going while `work` runs.
+async fn with_journal<O: Operation, T>(
+    operation: &mut O,
+    work: impl AsyncFnOnce(&mut O) -> Result<T, Halt>,
+) -> Result<T, Halt> {
+    begin(operation)?;
+    let context = operation.context();
+    let (lease, cluster) = (Rc::clone(&context.lease), Rc::clone(&context.cluster));
+    let (progress, printer) = (Rc::clone(&context.progress), context.printer);
+    let is_nested = context.is_nested();
+    tokio::select! {
+        result = Box::pin(work(operation)) => result,
+        never = lease.keep_alive(&cluster) => match never {},
+        never = progress.report_waits(printer), if !is_nested => match never {},
+    }
+}
+
+fn begin<O: Operation>(operation: &mut O) -> Result<(), ShownError> {
+    operation.context_mut().open_journal()?;
+    operation.checkpoint(StepId::Observe)?;
+    operation.context().begin()
+}
+
+async fn take<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(), Failure> {
+    let (id, member) = (step.id(), step.member());
+    operation.context().check_stop()?;
+    operation.checkpoint(id)?;
+    operation.context().write(Event::Step {
+        step: id,
+        member: member.clone(),
+    })?;
+    operation.context().progress.begin(id, member.clone());
+    let result = step.run(operation).await;
+    let context = operation.context();
+    let line = context.progress.end();
+    result?;
+    context.write(Event::Done { step: id, member })?;
+    line.inspect(|line| context.note(line));
+    Ok(())
+}
+
+async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Failure {
+    let undone = async {
+        if matches!(failure, Failure::Refused(_)) && operation.undo_refused().await? {
+            finish(operation, Outcome::Refused).await?;
+        }
+        Ok(())
+    };
+    let failure = undone.await.err().unwrap_or(failure);
+    operation.context_mut().find_cause(failure).await
+}
+
+async fn finish<O: Operation>(operation: &mut O, outcome: Outcome) -> Result<(), Failure> {
+    let context = operation.context_mut();
+    context.unlock().await?;
+    Ok(context.write(Event::Finished { outcome })?)
+}

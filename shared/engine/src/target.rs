@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the member that the user named by its node, name, id or address.
+
+use base::error::ShownError;
+use cluster::etcd::Endpoint;
+use diagnosis::model::{
+    EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
+};
+
+use diagnosis::model::ClusterId;
+use diagnosis::view::{ClusterView, Target};
+
+use crate::journal::Run;
+use crate::{Cluster, endpoints};
+
+/// A member and the process that runs it.
+#[derive(Clone, Debug, Default)]
+pub struct Located {
+    pub target: Target,
+    /// `None` if no engine or node shows a process.
+    pub process: Option<ProcessObservation>,
+}
+
+impl Located {
+    /// Whether `run` concerns this member, which the user called `name`. Other clusters may have a
+    /// member of the same name.
+    pub fn is_of(&self, run: &Run, name: &str, cluster: Option<ClusterId>) -> bool {
+        let is_same = match self.target.name.as_str() {
+            "" => run.is_called(name),
+            member => run.member == member,
+        };
+        is_same && cluster.is_some_and(|id| id.to_string() == run.cluster)
+    }
+}
+
+/// Observes the cluster that has the member `name`. Returns the name under which it was found.
+///
+/// The member of an `unfinished` run is looked up by its own name first, which outlives its entry.
+/// `hint` can add advice to the error about an unknown name.
+pub async fn locate(
+    cluster: &Cluster,
+    name: &str,
+    unfinished: Option<&Run>,
+    hint: impl Fn(&Observation) -> Option<String>,
+) -> Result<(Observation, String, Located), ShownError> {
+    let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
+    let find = |observation: &Observation| {
+        let [first, second] = names.map(|name| {
+            let located = find(observation, name, is_known_node(cluster, name));
+            located.map(|located| (name.to_owned(), located))
+        });
+        let found = first.or_else(|error| second.map_err(|_| error));
+        found.map_err(|error| {
+            hint(observation)
+                .into_iter()
+                .fold(error, ShownError::hinted)
+        })
+    };
+    let mut observation = cluster.observe_fully().await?;
+    let wanted = match (unfinished, find(&observation)) {
+        (Some(run), _) => run.cluster.parse().ok(),
+        (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
+        (None, Err(_)) => None,
+    };
+    let other = wanted.filter(|cluster| Some(*cluster) != observation.cluster_id);
+    let seeds = other.map_or_else(Vec::new, |id| endpoints::of_cluster(&observation, id));
+    if !seeds.is_empty() {
+        observation = cluster.observe_at(seeds).await?;
+    }
+    let (named, located) = find(&observation)?;
+    Ok((observation, named, located))
+}
+
+fn is_known_node(cluster: &Cluster, name: &str) -> bool {
+    let mut engines = cluster.settings().docker_hosts.iter();
+    let nodes = cluster.settings().nodes.all();
+    engines.any(|engine| engine.node.as_deref() == Some(name))
+        || nodes.iter().any(|node| node.is_called(name))
+}
+
+/// Finds the member `name` in an observation. With `is_node`, the access flags name such a node, so
+/// the result is empty instead of an error if it shows no member.
+pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Located, ShownError> {
+    let members = &observation.members;
+    let mut matching: Vec<&MemberObservation> = members
+        .iter()
+        .filter(|member| matches_name(member, observation, name))
+        .collect();
+    if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
+        matching.extend(members.iter().filter(|member| {
+            let own = Target::of(member.listed.as_ref(), member.process.as_ref()).name;
+            distribution.is_same_node(&own, name) || distribution.is_same_node(name, &own)
+        }));
+    }
+    // A backup's container or a leftover helper does not make the node's name ambiguous.
+    if matching.len() > 1 {
+        matching.retain(|member| member.listed.is_some() || has_member_settings(member));
+    }
+    // An entry and an unlisted process are the same member if they share a peer URL.
+    matching.dedup_by(|a, b| same_member(a, b));
+    if matching.len() > 1 {
+        let (first, rest) = matching.split_at(1);
+        let all_same = first.iter().all(|a| rest.iter().all(|b| same_member(a, b)));
+        if !all_same {
+            let labels: Vec<_> = matching.iter().map(|m| unique_label(m)).collect();
+            return Err(ShownError::usage(format!(
+                "\"{name}\" names more than one member: {}",
+                labels.join(", ")
+            ))
+            .hinted("name it by its id or its peer address"));
+        }
+    }
+    let Some(member) = matching
+        .iter()
+        .find(|m| m.listed.is_some())
+        .or(matching.first())
+    else {
+        let is_known = is_node || is_of_node(observation, name);
+        return is_known
+            .then(Located::default)
+            .ok_or_else(|| unknown(observation, name));
+    };
+    let process = process_of(member, observation).cloned();
+    Ok(Located {
+        target: Target::of(member.listed.as_ref(), process.as_ref()),
+        process,
+    })
+}
+
+/// The process at the member's peer URL, or else the one with its name that is at no other member's URL.
+fn process_of<'a>(
+    member: &'a MemberObservation,
+    observation: &'a Observation,
+) -> Option<&'a ProcessObservation> {
+    let own = member.process.as_ref();
+    let Some(listed) = &member.listed else {
+        return own;
+    };
+    let all = observation
+        .members
+        .iter()
+        .filter_map(|m| m.process.as_ref());
+    let is_anothers = |process: &&ProcessObservation| {
+        let mut others = observation.listed();
+        others.any(|(other, _)| other.id != listed.id && shares_url(process, other))
+    };
+    own.into_iter()
+        .chain(all)
+        .find(|process| shares_url(process, listed))
+        .or_else(|| own.filter(|process| !is_anothers(process)))
+}
+
+fn has_member_settings(member: &MemberObservation) -> bool {
+    member.process.as_ref().is_some_and(|process| {
+        let settings = ["name", "initial-advertise-peer-urls", "data-dir"];
+        settings
+            .iter()
+            .any(|flag| process.config.get(flag).is_some())
+    })
+}
+
+/// Two members can have the same name, so this includes the id and the peer URLs.
+fn unique_label(member: &MemberObservation) -> String {
+    let (who, peer_urls) = match (&member.listed, &member.process) {
+        (Some(listed), _) => (listed.id.to_string(), listed.peer_urls.clone()),
+        (None, Some(process)) => (process.name.clone(), own_peer_urls(process)),
+        (None, None) => return format!("\"{}\"", member.label),
+    };
+    let at = peer_urls.join(",");
+    format!("\"{}\" ({who} at {at})", member.label)
+}
+
+/// Whether `name` is a Kubernetes node. If it has neither an entry nor a process, its files name the member.
+fn is_of_node(observation: &Observation, name: &str) -> bool {
+    let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
+    let matches_name = |address: &String| address == name;
+    nodes.any(|node| node.name == name || node.addresses.iter().any(matches_name))
+}
+
+/// Fills the target's missing name and URLs from its settings on the node.
+pub fn complete(target: &mut Target, config: &EtcdConfig) {
+    if target.name.is_empty() {
+        config
+            .get("name")
+            .unwrap_or_default()
+            .clone_into(&mut target.name);
+    }
+    if target.peer_urls.is_empty() {
+        target.peer_urls = config.urls("initial-advertise-peer-urls");
+    }
+    if target.client_urls.is_empty() {
+        target.client_urls = config.urls("advertise-client-urls");
+    }
+}
+
+fn matches_name(member: &MemberObservation, observation: &Observation, name: &str) -> bool {
+    if let Some(listed) = &member.listed {
+        if listed.name == name || listed.id.to_string() == name {
+            return true;
+        }
+        let urls = listed.peer_urls.iter().chain(&listed.client_urls);
+        if urls.into_iter().any(|url| is_address(url, name)) {
+            return true;
+        }
+    }
+    if let Some(process) = &member.process {
+        if process.config.get("name") == Some(name) || process.node.as_deref() == Some(name) {
+            return true;
+        }
+        let config = &process.config;
+        let all = [
+            config.urls("initial-advertise-peer-urls"),
+            config.urls("advertise-client-urls"),
+        ];
+        if all.iter().flatten().any(|url| is_address(url, name)) {
+            return true;
+        }
+    }
+    let of_member = member.node.as_ref().is_some_and(|node| node.name == name);
+    let by_address = observation.kubernetes.as_ref().is_some_and(|kubernetes| {
+        kubernetes
+            .nodes
+            .iter()
+            .filter(|node| node.name == name)
+            .any(|node| {
+                let urls = member.listed.iter().flat_map(|listed| &listed.peer_urls);
+                urls.into_iter().any(|url| {
+                    node.addresses
+                        .iter()
+                        .any(|address| is_address(url, address))
+                })
+            })
+    });
+    of_member || by_address
+}
+
+/// Whether `name` is the URL, its host, or its host and port.
+fn is_address(url: &str, name: &str) -> bool {
+    Endpoint::parse(url, true).is_ok_and(|endpoint| {
+        endpoint.host == name.trim_matches(['[', ']'])
+            || endpoint.authority() == name
+            || endpoint.to_string() == name.trim_end_matches('/')
+    })
+}
+
+fn own_peer_urls(process: &ProcessObservation) -> Vec<String> {
+    process.config.urls("initial-advertise-peer-urls")
+}
+
+fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
+    let own = own_peer_urls(process);
+    member.peer_urls.iter().any(|url| own.contains(url))
+}
+
+/// Two entries are never the same member. Anything else is if it shares a peer URL.
+fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
+    let is_at = |member: &MemberObservation, urls: &[String]| {
+        let own = member.process.as_ref().map(own_peer_urls);
+        own.unwrap_or_default().iter().any(|url| urls.contains(url))
+    };
+    match (&a.listed, &b.listed) {
+        (Some(a), Some(b)) => a.id == b.id,
+        (Some(entry), None) => is_at(b, &entry.peer_urls),
+        (None, Some(entry)) => is_at(a, &entry.peer_urls),
+        (None, None) => {
+            let urls = b.process.as_ref().map(own_peer_urls);
+            is_at(a, &urls.unwrap_or_default())
+        }
+    }
+}
+
+fn unknown(observation: &Observation, name: &str) -> ShownError {
+    let mut known: Vec<String> = observation
+        .members
+        .iter()
+        .map(|m| m.label.clone())
+        .collect();
+    if let Some(kubernetes) = &observation.kubernetes {
+        known.extend(kubernetes.nodes.iter().map(|node| node.name.clone()));
+    }
+    known.sort();
+    known.dedup();
+    let error = ShownError::usage(format!("there is no node or member \"{name}\""));
+    if known.is_empty() {
+        return error.hinted("list the members with `kubectl etcd-health`");
+    }
+    error.hinted(format!("known are: {}", known.join(", ")))
+}

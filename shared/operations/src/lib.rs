@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The operations that change a cluster. Each is a list of steps that runs on the `engine`.
+//!
+//! `diagnosis` decides what is safe. An operation adds only the refusals that need facts from a node.
+
+pub mod recover;
+mod registry;
+pub mod replace;
+#[cfg(test)]
+mod simulation;
+mod steps;
+
+pub use registry::{Continuation, Unfinished};

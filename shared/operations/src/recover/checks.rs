@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a recovery requires of the snapshot and the nodes. All of it is checked before any change.
+
+use base::human::human_bytes;
+use base::shell::quote;
+use diagnosis::blockers::would_fail;
+use diagnosis::model::{Refusal, RefusalId, Version};
+use diagnosis::recovery::Source;
+use diagnosis::view::ClusterView;
+use engine::Failure;
+use node::LOCK_FILE;
+
+use super::Recovery;
+use super::files::{check_database, identity, sound};
+use super::member::Member;
+use super::plan::rejoins;
+use engine::refuse;
+
+/// A log segment and the next one, which etcd preallocates.
+const NEW_LOG_BYTES: u64 = 128_000_000;
+
+impl Recovery {
+    pub(crate) async fn check_snapshot(&mut self) -> Result<(), Failure> {
+        let Some(path) = &self.record.choices.snapshot else {
+            return Ok(());
+        };
+        let report = check_database(path, &self.context).await?;
+        let problem = match (sound(&report), &report.trailer) {
+            (Some(_), Some(_)) => {
+                self.snapshot = Some(report);
+                return Ok(());
+            }
+            (Some(_), None) => {
+                "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
+            }
+            (None, _) => "is truncated, corrupt or not an uncompressed etcd snapshot",
+        };
+        let path = path.to_string_lossy();
+        let refusal = Refusal::new(
+            RefusalId::SnapshotDamaged,
+            format!("\"{path}\" {problem}"),
+            "use another snapshot, or see what is wrong with this one",
+        );
+        refuse(refusal.with([format!("kubectl etcd-health db {}", quote(&path))]))
+    }
+
+    pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
+        let written_by = self.snapshot.as_ref().and_then(identity).and_then(|found| {
+            let version = found.storage_version.as_ref();
+            version.or(found.cluster_version.as_ref())?.parse().ok()
+        });
+        let minors = written_by.zip(self.first().version);
+        match minors.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
+            Some((snapshot, member)) if snapshot > member => refuse(Refusal::new(
+                RefusalId::CannotRecoverHere,
+                format!(
+                    "the snapshot was taken on etcd {}.{}, but {} runs the older etcd {}.{}",
+                    snapshot.0,
+                    snapshot.1,
+                    self.first().name(),
+                    member.0,
+                    member.1
+                ),
+                "change the members to the snapshot's etcd version, or use an older snapshot",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn check_locks(&self) -> Result<(), Failure> {
+        let others = self
+            .nodes()
+            .filter(|(_, n)| !n.is_locked_by(&self.context.holder.run));
+        let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
+        let Some((node, lock)) = locks.next() else {
+            return Ok(());
+        };
+        let refusal = Refusal::new(
+            RefusalId::AnotherReplace,
+            format!(
+                "{} is locked by run {}, which {} started at {}",
+                node.view.place, lock.run, lock.who, lock.since
+            ),
+            format!(
+                "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
+            ),
+        );
+        refuse(refusal.with([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
+    }
+
+    /// A member gets its old node and settings back, so it must not be failing because of them.
+    pub(crate) fn check_members_can_start(&self) -> Result<(), Failure> {
+        let view = ClusterView::new(&self.observation);
+        let cause = |member: &Member| {
+            let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
+            let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
+            let on_node = on_node.map(|o| Refusal::new(o.refusal, &o.sentence, &o.remedy));
+            // Once this run has stopped a member, its log no longer shows why it is down.
+            let seen = view.member_of(&member.record.target);
+            on_node.or_else(|| would_fail(&view, seen.filter(|_| !self.context.has_begun())?))
+        };
+        let members = self.members.iter().filter(|member| rejoins(member));
+        let refusals: Vec<_> = members.filter_map(cause).collect();
+        match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
+            true => Ok(()),
+            false => Err(Failure::Refused(refusals)),
+        }
+    }
+
+    pub(crate) fn check_nodes(&self) -> Result<(), Failure> {
+        let mut refusals: Vec<_> = self
+            .members
+            .iter()
+            .filter_map(|member| member.refusal.clone())
+            .collect();
+        for node in self
+            .members
+            .iter()
+            .filter_map(|member| member.node.as_ref())
+        {
+            let (view, place) = (&node.view, &node.view.place);
+            let obstacles = view
+                .obstacles
+                .iter()
+                .filter(|obstacle| obstacle.refusal != RefusalId::WouldFail)
+                .filter(|obstacle| !self.context.options.overrides(obstacle.refusal));
+            refusals.extend(obstacles.map(|obstacle| {
+                Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy)
+            }));
+            let is_unsafe = |version: &Version| {
+                version.minor_pair() < (3, 4) || *version == Version::new(3, 5, 0)
+            };
+            refusals.extend(view.etcd_version.filter(is_unsafe).map(|version| Refusal::new(
+                RefusalId::CannotRecoverHere,
+                format!("{place} runs etcd {version}, to which members cannot be joined safely"),
+                "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
+            )));
+        }
+        match refusals.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::Refused(refusals)),
+        }
+    }
+
+    pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
+        let sizes = self
+            .databases()
+            .chain(&self.snapshot)
+            .map(|report| report.file_bytes);
+        let database = sizes.max().unwrap_or(0);
+        let files = source
+            .log
+            .iter()
+            .flat_map(|member| &self.members[*member].files.listing);
+        let log: u64 = files
+            .filter(|(name, _)| name.starts_with("wal/"))
+            .map(|(_, file)| file.1.size_bytes)
+            .sum();
+        for (position, member) in self
+            .members
+            .iter()
+            .enumerate()
+            .filter(|(_, member)| rejoins(member))
+        {
+            let view = &member.reached()?.0.view;
+            let needed = 2 * database
+                + NEW_LOG_BYTES
+                + if position == self.record.first {
+                    log
+                } else {
+                    0
+                };
+            if view.data.free_bytes < needed && !self.context.options.overrides(RefusalId::NoRoom) {
+                return refuse(Refusal::new(
+                    RefusalId::NoRoom,
+                    format!(
+                        "{} needs {} beside its data, but only {} is free",
+                        view.place,
+                        human_bytes(needed as i64),
+                        human_bytes(view.data.free_bytes as i64)
+                    ),
+                    "free some space on that file system. The old data is kept, so its space cannot be reused",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The replay has no TLS, so a client certificate cannot stand in for a password.
+    pub(crate) fn check_login(&self) -> Result<(), Failure> {
+        let replays = self.source.is_some_and(|source| source.log.is_some());
+        let mut identities = self.databases().chain(&self.snapshot).filter_map(identity);
+        if replays
+            && self.context.cluster.settings().login.is_none()
+            && identities.any(|identity| identity.auth_is_enabled)
+        {
+            return refuse(Refusal::new(
+                RefusalId::CannotRecoverHere,
+                "etcd's authentication is enabled, and no user was given",
+                "add `--user root`",
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks that no part of the old cluster is running where the recovery cannot stop it.
+
+use cluster::etcd::Endpoint;
+use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
+use diagnosis::recovery::{Evidence, has_quorum};
+use diagnosis::view::ClusterView;
+use engine::Failure;
+use futures_util::future::join_all;
+
+use super::Recovery;
+use super::member::Member;
+use engine::refuse;
+
+/// What the ports of a member show.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Response {
+    None,
+    Running,
+    HasQuorum,
+}
+
+impl Recovery {
+    /// A quorum is no reason to refuse if it may have formed without the cluster's data. Until the
+    /// files are read, the observation has to suggest that. Then `evidence` has to show it.
+    pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
+        let may_be_split = match evidence {
+            Some(evidence) => evidence.is_split(),
+            None => ClusterView::new(&self.observation).may_have_started_over(),
+        };
+        if !has_quorum(&self.observation) || may_be_split {
+            return Ok(());
+        }
+        let refusal = Refusal::new(
+            RefusalId::HasQuorum,
+            match evidence {
+                Some(_) => {
+                    "the cluster has a quorum, and the files that were read show no other history"
+                }
+                None => "the cluster still has a quorum",
+            },
+            "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
+        );
+        refuse(refusal.with([self.context.options.health_command()]))
+    }
+
+    /// A member that cannot be stopped would keep serving old data. `--destroyed` does not
+    /// override this, because the response shows that the statement is wrong.
+    pub(crate) async fn check_unreached_are_silent(&self) -> Result<(), Failure> {
+        let unreached = self.members.iter().filter(|member| member.node.is_none());
+        let responses = join_all(unreached.clone().map(|member| self.probe(member))).await;
+        let loudest = unreached
+            .zip(responses)
+            .max_by_key(|(_, response)| *response);
+        let reach = "make its node reachable with `--ssh USER@HOST` or `--docker-host URL`";
+        match loudest {
+            None | Some((_, Response::None)) => Ok(()),
+            Some((member, Response::Running)) => refuse(Refusal::new(
+                RefusalId::NodeUnreachable,
+                format!(
+                    "{} is still running at {}, but its node was not reached, so it can be neither read nor stopped",
+                    member.name(),
+                    member.record.target.peer_urls.join(",")
+                ),
+                reach,
+            )),
+            Some((member, Response::HasQuorum)) => refuse(Refusal::new(
+                RefusalId::HasQuorum,
+                format!(
+                    "{} is running at {} and has a quorum, so a recovery would create a second cluster",
+                    member.name(),
+                    member.record.target.peer_urls.join(",")
+                ),
+                format!(
+                    "{reach}, then run `kubectl etcd-health`. It prints the command that joins this node to that cluster again"
+                ),
+            )),
+        }
+    }
+
+    /// The observation does not cover a member that only a snapshot or another member's files name.
+    async fn probe(&self, member: &Member) -> Response {
+        if let Some(seen) = member.seen(&self.observation) {
+            return match seen.answered() || seen.peer_tls.value().is_some() {
+                true => Response::Running,
+                false => Response::None,
+            };
+        }
+        let peers = member.record.target.peer_urls.iter().map(async |url| {
+            // A member without a quorum may serve nothing but its peer port.
+            match self
+                .context
+                .cluster
+                .client(url)
+                .await
+                .map_err(|error| error.class())
+            {
+                Ok(_) | Err(ProbeErrorKind::ClientCertificate | ProbeErrorKind::NotEtcd) => {
+                    Response::Running
+                }
+                Err(_) => Response::None,
+            }
+        });
+        let clients = self.client_urls(member).into_iter().map(async |url| {
+            let Ok(client) = self.context.cluster.client(&url).await else {
+                return Response::None;
+            };
+            match client.read(false).await {
+                Ok(_) => Response::HasQuorum,
+                Err(_) => Response::Running,
+            }
+        });
+        let (peers, clients) = tokio::join!(join_all(peers), join_all(clients));
+        let responses = peers.into_iter().chain(clients);
+        responses.max().unwrap_or(Response::None)
+    }
+
+    /// Most 3.5 releases store no client URL, so the port of a member that was reached is assumed.
+    fn client_urls(&self, member: &Member) -> Vec<String> {
+        let parse = |urls: &[String]| Endpoint::parse(urls.first()?, true).ok();
+        let reached = self.members.iter().filter(|other| other.node.is_some());
+        let mut known = reached.filter_map(|other| parse(&other.record.target.client_urls));
+        let guess = known.next().zip(parse(&member.record.target.peer_urls));
+        let guess = guess.map(|(known, peer)| Endpoint {
+            host: peer.host,
+            ..known
+        });
+        // A loopback URL would lead to whichever node the connection is made from.
+        let own = member.record.target.client_urls.iter();
+        let own = own.filter(|url| {
+            let host = Endpoint::parse(url, true).map(|endpoint| endpoint.host);
+            host.is_ok_and(|host| guess.as_ref().is_some_and(|guess| guess.host == host))
+        });
+        match own.cloned().collect::<Vec<_>>() {
+            own if own.is_empty() => Vec::from_iter(guess.map(|guess| guess.to_string())),
+            own => own,
+        }
+    }
+}

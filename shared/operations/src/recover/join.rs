@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Starts the new cluster and joins the other members with the steps of a replacement.
+
+use std::rc::Rc;
+
+use base::error::ShownError;
+use cluster::etcd::{Endpoint, EtcdClient};
+use diagnosis::model::{AlarmKind, Observation, RefusalId};
+use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
+use engine::journal::{Event, Run, load_all};
+use engine::lock::key;
+use engine::run::execute;
+use engine::{Cluster, Failure};
+use node::MemberDefinition;
+use node::view::RuntimeState;
+
+use super::Recovery;
+use super::member::Member;
+use crate::replace::{Joiner, Replacement};
+
+impl Recovery {
+    pub(crate) async fn start(&mut self) -> Result<(), Failure> {
+        self.refresh_nodes().await?;
+        let (node, workspace) = self.first().reached()?;
+        if !self.has_new_data(node) {
+            return Err(Failure::failed(format!(
+                "{} does not have the restored data",
+                node.view.place
+            )));
+        }
+        workspace.remove_scratch().await?;
+        node.manager
+            .write_start(&self.new_start(node), &self.record.stamp)
+            .await?;
+        node.manager
+            .start(&self.definition(self.record.first)?)
+            .await?;
+        let what = format!("waiting for {} to start", self.first().name());
+        let (client, header) = self
+            .wait_for(&what, async || {
+                let view = node.manager.observe().await?;
+                let answer = async {
+                    let client = self
+                        .context
+                        .cluster
+                        .client(&self.endpoint_of(self.first())?.to_string())
+                        .await?;
+                    let header = client.read(false).await?.header;
+                    Ok::<_, ShownError>((client, header))
+                };
+                answer.await.map_err(|error| match view.runtime {
+                    RuntimeState::Running => error,
+                    _ => ShownError::failed(format!(
+                        "{}: {}",
+                        view.runtime_text,
+                        view.last_words
+                            .as_deref()
+                            .map_or(view.words.not_started, node::log_message)
+                    )),
+                })
+            })
+            .await?;
+        if Some(header.cluster_id) != self.record.new_cluster
+            || header.revision < REVISION_BUMP.max(self.record.highest_revision)
+        {
+            return Err(Failure::failed(format!(
+                "{} answers as cluster {} at revision {}, which is not the restored data",
+                client.endpoint(),
+                header.cluster_id,
+                header.revision
+            )));
+        }
+        self.enable_writes(
+            &client.with_timeout(self.context.options.wait()),
+            header.revision,
+        )
+        .await?;
+        // This also replaces the cached topology, which would make the new cluster look like an accident.
+        self.observe_new_cluster().await?;
+        self.members[self.record.first].record.has_joined = true;
+        Ok(())
+    }
+
+    /// Alarms are restored with the data, and block every write.
+    async fn enable_writes(&self, client: &EtcdClient, revision: i64) -> Result<(), ShownError> {
+        let alarms = client.alarms().await?;
+        if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
+            let _progress = self.context.progress("defragmenting the database", None);
+            // The restore has scheduled this compaction. etcd waits for it, and then rejects the repeat.
+            let _ = client.compact(revision).await;
+            client.defragment().await?;
+        }
+        for alarm in alarms {
+            client.disarm(alarm).await?;
+            self.context.write(Event::Disarmed {
+                id: alarm.member_id,
+            })?;
+        }
+        // A write proves that the cluster works. The release also removes a lock from the old data.
+        let written = async {
+            key::take(client, &self.context.holder, &[]).await?;
+            key::release(client, |_| true).await
+        };
+        written.await.map_err(|error| match key::writes_are_forbidden(&error) {
+            true => ShownError::from(error).hinted("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
+            false => error.into(),
+        })
+    }
+
+    /// Stops the old members again after an interruption, and withdraws the proof if they have run.
+    pub(crate) async fn hold_again(&mut self) -> Result<(), Failure> {
+        let mut changed = Vec::new();
+        for (position, node) in self.nodes() {
+            if node.is_locked_by(&self.context.holder.run)
+                && node.view.data.identity.is_some()
+                && !self.has_new_data(node)
+            {
+                node.manager.stop().await?;
+                if self.has_log_changed(position).await? {
+                    changed.push(self.members[position].name().to_owned());
+                }
+            }
+        }
+        if let Some(data) = &mut self.record.data
+            && data.loss == Loss::None
+            && !changed.is_empty()
+        {
+            data.loss = Loss::Unknown {
+                reason: Uncertainty::LogsChanged(changed),
+            };
+        }
+        Ok(())
+    }
+
+    /// Adds one member to the new cluster, with the steps of a replacement.
+    pub(super) async fn join(&mut self, position: usize) -> Result<(), Failure> {
+        let mut options = self.context.options.clone();
+        options.choices.snapshot_dir = Some(options.snapshot_dir());
+        options.runs = self.member_runs(position);
+        // A second voter would halt the cluster until it has started, so a learner is always safer.
+        options.choices.overridden.push(RefusalId::VoterBesideOne);
+        let earlier = load_all(&options.runs)?.pop();
+        if earlier.as_ref().is_none_or(Run::is_unfinished) {
+            self.context.run_mut().snapshot = Some(self.data()?.snapshot.clone());
+            let (node, _) = self.members[position].reached()?;
+            if !node.is_locked_by(&self.context.holder.run) && !self.has_new_data(node) {
+                let place = &node.view.place;
+                return Err(Failure::failed(format!(
+                    "{place} is no longer locked by this recovery"
+                )));
+            }
+            let cluster = self.observe_new_cluster().await?;
+            if earlier.is_none() && !self.has_new_data(node) {
+                node.manager.stop().await?;
+                self.set_aside(position).await?;
+            }
+            let joiner = Joiner {
+                target: self.members[position].record.target.clone(),
+                node: Rc::clone(&node.manager),
+                definition: self.definition(position)?,
+            };
+            let mut replacement =
+                Replacement::rejoin(&self.context, cluster, options, joiner).await?;
+            let report = execute(&mut replacement)
+                .await
+                .map_err(|halt| halt.failure)?;
+            report
+                .warnings
+                .iter()
+                .for_each(|warning| self.context.warn(warning));
+        }
+        let member = &mut self.members[position];
+        member.record.has_joined = true;
+        // The replacement has released the lock.
+        member
+            .node
+            .iter_mut()
+            .for_each(|node| node.view.lock = None);
+        Ok(self.store()?)
+    }
+
+    async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
+        let seed = self.joined_member().unwrap_or(self.first());
+        self.wait_for("waiting for the new cluster", async || {
+            let cluster = self.context.cluster.rediscover();
+            let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
+            match observation.cluster_id == self.record.new_cluster {
+                true => Ok((cluster, observation)),
+                false => Err(ShownError::failed(format!(
+                    "{} does not answer as its member",
+                    seed.name()
+                ))),
+            }
+        })
+        .await
+    }
+
+    /// A member through which others can join, preferably the first one.
+    pub(crate) fn joined_member(&self) -> Option<&Member> {
+        let mut members = std::iter::once(self.first()).chain(&self.members);
+        members.find(|member| member.record.has_joined && member.node.is_some())
+    }
+
+    pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
+        let known = member
+            .seen(&self.observation)
+            .and_then(|seen| seen.endpoint.as_ref());
+        let url = known.or(member.record.target.client_urls.first());
+        Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
+    }
+
+    pub(crate) fn definition(&self, position: usize) -> Result<MemberDefinition, ShownError> {
+        let name = self.members[position].name();
+        self.saved(position)?
+            .ok_or_else(|| ShownError::failed(format!("the journal has no definition of {name}")))
+    }
+}

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Continues a recovery after a member of the new cluster was destroyed.
+
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use base::shell::quote;
+use cluster::etcd::EtcdClient;
+use diagnosis::model::ListedMember;
+use diagnosis::view::quorum_size;
+use engine::Failure;
+use engine::journal::{Event, Outcome, load_all};
+use node::NewStart;
+
+use super::Recovery;
+use super::member::Member;
+
+/// A member that was restarted without a quorum answers nothing, so only silence shows that state.
+const SILENCE: Duration = Duration::from_secs(60);
+
+impl Recovery {
+    /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
+    /// with them, the run is closed so that another recovery can start.
+    pub(crate) async fn remove_destroyed(&mut self) -> Result<(), Failure> {
+        let mut is_needed = false;
+        for (position, member) in self.members.iter().enumerate() {
+            let has_begun =
+                position == self.record.first || !load_all(&self.member_runs(position))?.is_empty();
+            is_needed |= has_begun && self.was_lost(member);
+        }
+        if !is_needed {
+            return Ok(());
+        }
+        self.check_unreached_are_silent().await?;
+        let retry = SILENCE.min(self.context.options.wait());
+        let began = Instant::now();
+        let (list, has_quorum) = self
+            .wait_for("removing the destroyed members", async || {
+                match self.member_list().await {
+                    Some((client, list)) => Ok((list.clone(), self.remove(&client, &list).await?)),
+                    None if began.elapsed() >= retry => Ok((Vec::new(), false)),
+                    None => Err(ShownError::failed("no member of the new cluster answers")),
+                }
+            })
+            .await?;
+        if !has_quorum {
+            return Err(self.close(&list).await?.into());
+        }
+        for position in 0..self.members.len() {
+            if self.was_lost(&self.members[position]) {
+                self.members[position].record.has_joined = false;
+            }
+        }
+        Ok(self.store()?)
+    }
+
+    fn was_lost(&self, member: &Member) -> bool {
+        member.record.address.is_some() && member.node.is_none() && self.is_destroyed(member)
+    }
+
+    fn is_lost(&self, entry: &ListedMember) -> bool {
+        let mut members = self.members.iter();
+        members.any(|member| self.was_lost(member) && member.is_at(&entry.peer_urls))
+    }
+
+    /// The list of the first member of the new cluster that answers. A learner gives none.
+    async fn member_list(&self) -> Option<(EtcdClient, Vec<ListedMember>)> {
+        for (position, node) in self.nodes() {
+            if self.has_new_data(node)
+                && let Ok(endpoint) = self.endpoint_of(&self.members[position])
+                && let Ok(client) = self.context.cluster.client(&endpoint.to_string()).await
+                && let Ok((_, list)) = client.member_list(false).await
+            {
+                return Some((client, list));
+            }
+        }
+        None
+    }
+
+    /// Returns false if the remaining voters are too few to agree on a removal.
+    async fn remove(&self, client: &EtcdClient, list: &[ListedMember]) -> Result<bool, ShownError> {
+        let voters = list.iter().filter(|entry| !entry.is_learner);
+        let remaining = voters.clone().filter(|entry| !self.is_lost(entry));
+        if remaining.count() < quorum_size(voters.count()) {
+            return Ok(false);
+        }
+        for entry in list.iter().filter(|entry| self.is_lost(entry)) {
+            client.member_remove(entry.id).await?;
+        }
+        Ok(true)
+    }
+
+    /// Ends the run and returns the error that says how to continue.
+    async fn close(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
+        let (mut waiting, mut has_source) = (Vec::new(), false);
+        for (position, node) in self.nodes() {
+            let member = &self.members[position];
+            let mut learners = list.iter().filter(|entry| entry.is_learner);
+            if self.has_new_data(node) && !learners.any(|entry| member.is_at(&entry.peer_urls)) {
+                has_source = true;
+            } else if node.is_locked_by(&self.context.holder.run) {
+                self.leave_waiting(position).await?;
+                waiting.push(quote(member.name()));
+            }
+            if node.is_locked_by(&self.context.holder.run) {
+                node.manager.release().await?;
+            }
+        }
+        let lost = self.members.iter().filter(|member| self.was_lost(member));
+        let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
+        let mut command = "recover".to_owned();
+        if !has_source {
+            let snapshot = self.data()?.snapshot.to_string_lossy();
+            command += &format!(" --snapshot {}", quote(&snapshot));
+        }
+        command.extend(lost.iter().map(|name| format!(" --destroyed {name}")));
+        let mut error = ShownError::failed(format!(
+            "the new cluster has no quorum without {}, so this recovery was closed",
+            lost.join(", ")
+        ))
+        .hinted(format!(
+            "About the data that it restored: {}\nRecover the new cluster:\n  {}",
+            self.data()?.loss,
+            self.context.options.command(&command)
+        ));
+        if has_source && !waiting.is_empty() {
+            let joins = waiting.iter().map(|name| format!("node {name}"));
+            let joins: Vec<_> = joins
+                .map(|words| self.context.options.command(&words))
+                .collect();
+            error = error.hinted(format!(
+                "Then join the other members:\n  {}",
+                joins.join("\n  ")
+            ));
+        }
+        self.context.write(Event::Finished {
+            outcome: Outcome::Withdrawn,
+        })?;
+        Ok(error)
+    }
+
+    /// Leaves a member that has not joined with neither its old data nor settings that could create
+    /// a cluster. It keeps failing to start until it is added.
+    async fn leave_waiting(&self, position: usize) -> Result<(), Failure> {
+        let member = &self.members[position];
+        let (node, _) = member.reached()?;
+        node.manager.stop().await?;
+        let stamp = match self.has_new_data(node) {
+            true => engine::stamp(jiff::Timestamp::now()),
+            false => self.record.stamp.clone(),
+        };
+        node.manager.set_aside(&stamp).await?;
+        let start = NewStart {
+            initial_cluster: format!("{},{}", self.first().peers(), member.peers()),
+            ..self.new_start(node)
+        };
+        node.manager.write_start(&start, &stamp).await?;
+        Ok(node.manager.start(&self.definition(position)?).await?)
+    }
+}

@@ -1,0 +1,262 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! One member of the old cluster, and the access to its node.
+
+use std::rc::Rc;
+
+use base::error::ShownError;
+use diagnosis::model::{
+    ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
+    Refusal, RefusalId, Version,
+};
+use diagnosis::view::Target;
+use engine::target;
+use node::view::{NodeView, RuntimeState};
+use node::{MemberManager, NodeRequest, Opened, Places};
+
+use super::Recovery;
+use super::distributions;
+use super::files::MemberFiles;
+use super::record::MemberRecord;
+use super::workspace::Workspace;
+
+#[derive(Default)]
+pub(crate) struct Member {
+    pub record: MemberRecord,
+    /// Its id in the newest member list.
+    pub id: Option<MemberId>,
+    pub process: Option<ProcessObservation>,
+    /// Its etcd release, as found before it was stopped.
+    pub version: Option<Version>,
+    /// `None` if its node is unreachable, or its distribution has its own recovery command.
+    pub node: Option<Node>,
+    /// `None` if its files cannot be read.
+    pub workspace: Option<Workspace>,
+    pub files: MemberFiles,
+    /// Why its node was not reached, if that is known.
+    pub absence: Option<String>,
+    /// Why its node must not be changed.
+    pub refusal: Option<Refusal>,
+    /// Its RKE2 or k3s settings, from which that distribution's procedure is written.
+    pub server: Option<distributions::Server>,
+}
+
+pub(crate) struct Node {
+    pub manager: Rc<dyn MemberManager>,
+    pub view: NodeView,
+    /// The engine or machine.
+    pub address: String,
+}
+
+/// A listed member at the peer URLs of its own settings, with which it would be started. The list
+/// can come from another member's outdated configuration.
+pub(crate) fn advertised(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
+    ListedMember {
+        peer_urls: Target::of(Some(entry), seen.process.as_ref()).peer_urls,
+        ..entry.clone()
+    }
+}
+
+impl Node {
+    pub async fn refresh(&mut self) -> Result<(), ShownError> {
+        self.manager.look_afresh();
+        self.view = self.manager.observe().await?;
+        // A lock file that could not be read must not be taken for a missing one.
+        let mut obstacles = self.view.obstacles.iter();
+        match obstacles.find(|obstacle| obstacle.refusal == RefusalId::HelperFailed) {
+            Some(obstacle) => Err(ShownError::failed(&obstacle.sentence).hinted(&obstacle.remedy)),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_locked_by(&self, run: &str) -> bool {
+        self.view.lock.as_ref().is_some_and(|lock| lock.run == run)
+    }
+}
+
+impl Member {
+    pub async fn open(recovery: &Recovery, mut record: MemberRecord) -> Result<Self, ShownError> {
+        let observation = &recovery.observation;
+        let Some(url) = record.target.peer_urls.first() else {
+            return Ok(Self {
+                record,
+                ..Self::default()
+            });
+        };
+        let process = target::find(observation, url, true)?.process;
+        let request = NodeRequest {
+            settings: recovery.context.cluster.settings(),
+            observation,
+            target: &record.target,
+            named: &record.target.name,
+            process: process.as_ref(),
+            aside_dir: None,
+            run: &recovery.context.holder.run,
+        };
+        let mut member = Self::default();
+        member.connect(recovery, &request).await?;
+        if let Some(node) = &member.node {
+            // The member restarts with its own settings, which the member list may lag behind.
+            let mut own = Target {
+                peer_urls: record.target.peer_urls,
+                ..Target::default()
+            };
+            target::complete(&mut own, &node.view.settings);
+            if own.name.is_empty() {
+                own.name = record.target.name;
+            }
+            record.target = own;
+        }
+        if record.target.name.is_empty() {
+            record.target.name = record.target.peer_urls.join(",");
+        }
+        Ok(Self {
+            record,
+            process,
+            version: member.node.as_ref().and_then(|node| node.view.etcd_version),
+            ..member
+        })
+    }
+
+    async fn connect(
+        &mut self,
+        recovery: &Recovery,
+        request: &NodeRequest<'_>,
+    ) -> Result<(), ShownError> {
+        let stamp = &recovery.record.stamp;
+        let discovered = request.discovered_node();
+        let machine = discovered
+            .as_ref()
+            .map(|node| node.machine.clone())
+            .transpose();
+        self.absence = machine
+            .as_ref()
+            .err()
+            .map(|error| error.message().to_owned());
+        let machine = machine.ok().flatten();
+        if distributions::has_own_procedure(request.observation) {
+            if let Some(node) = &discovered {
+                self.server = distributions::Server::read(node, request.target, stamp).await;
+            }
+            let installation = discovered.and_then(|node| node.installation);
+            self.workspace = machine.zip(installation).map(|(machine, installation)| {
+                Workspace::new(machine, false, Places::of(&installation.config, "/"), stamp)
+            });
+            return Ok(());
+        }
+        let container = request.process.filter(|process| {
+            process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+        });
+        // Every other way to a node needs the API server, which does not work without a quorum.
+        let address = match (&machine, container) {
+            (Some(machine), _) => machine.name().to_owned(),
+            (None, Some(container)) => container.seen_on.clone(),
+            (None, None) => return Ok(()),
+        };
+        let manager = match recovery
+            .context
+            .cluster
+            .open_node(request, &recovery.context.options)
+            .await?
+        {
+            Opened::Ready(manager) => Rc::<dyn MemberManager>::from(manager),
+            Opened::Refused(refusal) => {
+                self.absence = Some(format!(
+                    "no etcd that can be managed was found on {address}"
+                ));
+                let is_absent = matches!(
+                    refusal.id,
+                    RefusalId::NodeUnreachable | RefusalId::ProcessAbsent
+                );
+                self.refusal = (!is_absent).then_some(refusal);
+                return Ok(());
+            }
+        };
+        let view = manager.observe().await?;
+        if view.runtime == RuntimeState::Absent && view.kept.is_none() {
+            self.absence = Some(view.runtime_text);
+            return Ok(());
+        }
+        let places = Places {
+            data_dir: view.data.data_dir.clone(),
+            wal_dir: view.data.wal_dir.clone(),
+            ..Places::of(&view.settings, "/")
+        };
+        if view.joins_itself {
+            self.refusal = Some(Refusal::new(
+                RefusalId::NotOursToChange,
+                format!("{} manages its own etcd membership", view.place),
+                "use its `--cluster-reset` procedure",
+            ));
+        } else if view.data.in_container_layer {
+            self.refusal = Some(Refusal::new(
+                RefusalId::CannotRecoverHere,
+                format!("{} keeps its data inside the container", view.place),
+                "copy the data out with `docker cp` and re-create the container with that directory mounted",
+            ));
+        } else {
+            self.workspace = match manager.container().await? {
+                Some(container) => Some(Workspace::new(container, true, places, stamp)),
+                None => machine.map(|machine| Workspace::new(machine, false, places, stamp)),
+            };
+        }
+        self.node = Some(Node {
+            manager,
+            view,
+            address,
+        });
+        Ok(())
+    }
+
+    pub fn name(&self) -> &str {
+        &self.record.target.name
+    }
+
+    /// Whether this is its name, its id or the name of its node.
+    pub fn is_called(&self, name: &str) -> bool {
+        let node = self
+            .process
+            .as_ref()
+            .and_then(|process| process.node.as_deref());
+        let ids = [self.id, self.files.log_owner()];
+        self.name() == name
+            || node == Some(name)
+            || ids.into_iter().flatten().any(|id| id.to_string() == name)
+    }
+
+    /// Its part of an `--initial-cluster` value.
+    pub fn peers(&self) -> String {
+        let urls = self.record.target.peer_urls.iter();
+        let pairs = urls.map(|url| format!("{}={url}", self.name()));
+        pairs.collect::<Vec<_>>().join(",")
+    }
+
+    pub fn is_at(&self, peer_urls: &[String]) -> bool {
+        self.record
+            .target
+            .peer_urls
+            .iter()
+            .any(|url| peer_urls.contains(url))
+    }
+
+    /// What its client port answered.
+    pub fn seen<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
+        let mut listed = observation.listed();
+        let entry = listed.find(|(entry, seen)| {
+            self.is_at(&entry.peer_urls) || self.is_at(&advertised(entry, seen).peer_urls)
+        });
+        entry.map(|(_, seen)| seen)
+    }
+
+    pub fn reached(&self) -> Result<(&Node, &Workspace), ShownError> {
+        self.node
+            .as_ref()
+            .zip(self.workspace.as_ref())
+            .ok_or_else(|| self.unreachable())
+    }
+
+    pub fn unreachable(&self) -> ShownError {
+        let error = ShownError::unknown(format!("the node of {} is unreachable", self.name()));
+        self.absence.iter().fold(error, ShownError::caused_by)
+    }
+}

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `recover`: restores a cluster that has lost its quorum.
+//!
+//! A [`Recovery`] reads every member's files and asks `diagnosis::recovery` what to restore. It
+//! then stops the members, replays the best log on a copy, restores the result as a new cluster of
+//! one member, and joins the others with the steps of a replacement.
+
+mod checks;
+mod distributions;
+mod evidence;
+mod fence;
+mod files;
+mod join;
+mod lost_member;
+mod member;
+mod open;
+mod operation;
+mod plan;
+mod programs;
+mod record;
+mod report;
+mod restore;
+mod rollback;
+mod steps;
+mod workspace;
+
+pub use operation::Recovery;
+pub use record::Choices;

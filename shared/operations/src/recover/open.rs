@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Opens a new or an interrupted recovery.
+
+use base::error::ShownError;
+use cluster::access::Settings;
+use cluster::access::args::DockerHostArg;
+use engine::journal::Run;
+use engine::{Context, Environment, Kind, StepId};
+use futures_util::future::join_all;
+
+use super::Recovery;
+use super::files::CopyDirectory;
+use super::member::Member;
+use super::plan::Plan;
+use super::programs::Programs;
+use super::record::{Choices, MemberRecord, Record};
+
+impl Recovery {
+    /// Reads every member's files and checks every refusal. Nothing is changed.
+    pub async fn open(environment: Environment, choices: Choices) -> Result<Self, ShownError> {
+        let run = Run::new(Kind::Recover, "recovery");
+        let record = Record {
+            choices,
+            step: StepId::Lock,
+            stamp: run.stamp.clone(),
+            ..Record::default()
+        };
+        let context = Context::new(
+            environment.cluster(),
+            environment.options,
+            environment.printer,
+            run,
+        );
+        let mut recovery = Self::observe(context, record).await?;
+        recovery.make_plan().await?;
+        Ok(recovery)
+    }
+
+    /// Opens an interrupted recovery. `destroyed` names the machines that were lost since.
+    pub(crate) async fn reopen(
+        mut environment: Environment,
+        run: &Run,
+        destroyed: &[String],
+    ) -> Result<Self, ShownError> {
+        let mut record = Record::load(&run.folder)?;
+        record.choices.destroyed.extend_from_slice(destroyed);
+        if environment.options.access_flags == run.access_flags {
+            pin_addresses(&mut environment.settings, &record.members);
+        }
+        let mut context = Context::new(
+            environment.cluster(),
+            environment.options,
+            environment.printer,
+            run.clone(),
+        );
+        // Opening a node takes over the run's helpers, so no other process may be using them.
+        context.open_journal()?;
+        let mut recovery = Self::observe(context, record).await?;
+        recovery
+            .add_members(recovery.record.members.clone())
+            .await?;
+        recovery.check_destroyed(destroyed)?;
+        Ok(recovery)
+    }
+
+    async fn observe(context: Context, record: Record) -> Result<Self, ShownError> {
+        Ok(Self {
+            observation: context.cluster.observe_fully().await?,
+            copies: CopyDirectory::create(&context.options.snapshot_dir(), &context.holder.token)?,
+            is_resumed: context.has_begun(),
+            members: Vec::new(),
+            snapshot: None,
+            source: None,
+            programs: Programs::default(),
+            plan: Plan::default(),
+            context,
+            record,
+        })
+    }
+
+    pub(crate) async fn add_members(
+        &mut self,
+        records: Vec<MemberRecord>,
+    ) -> Result<(), ShownError> {
+        let opened = join_all(records.into_iter().map(|record| Member::open(self, record))).await;
+        for member in opened {
+            let mut member = member?;
+            member.files.directory = self.copies.path.join(self.members.len().to_string());
+            self.members.push(member);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn position(&self, name: &str) -> Result<usize, ShownError> {
+        self.members
+            .iter()
+            .position(|member| member.is_called(name))
+            .ok_or_else(|| {
+                let names: Vec<_> = self.members.iter().map(Member::name).collect();
+                ShownError::usage(format!("there is no member \"{name}\""))
+                    .hinted(format!("the members are {}", names.join(", ")))
+            })
+    }
+
+    pub(crate) fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
+        for name in names {
+            if self.members[self.position(name)?].node.is_some() {
+                return Err(ShownError::usage(format!(
+                    "the node of {name} is reachable, so it is not destroyed"
+                ))
+                .hinted("omit `--destroyed` for this member"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_destroyed(&self, member: &Member) -> bool {
+        self.record
+            .choices
+            .destroyed
+            .iter()
+            .any(|name| member.is_called(name))
+    }
+
+    /// The first member of the new cluster.
+    pub(crate) fn first(&self) -> &Member {
+        &self.members[self.record.first]
+    }
+}
+
+/// Midway through a recovery, neither the member list nor the API server leads to all nodes.
+fn pin_addresses(settings: &mut Settings, members: &[MemberRecord]) {
+    let addresses = members
+        .iter()
+        .filter_map(|member| member.address.as_deref());
+    if !settings.ssh.is_empty() {
+        settings.ssh = addresses
+            .filter_map(|address| address.strip_prefix("ssh://")?.parse().ok())
+            .collect();
+    } else if settings.docker_hosts.iter().any(DockerHostArg::is_pattern) {
+        let engines = addresses.map(|url| DockerHostArg {
+            node: None,
+            url: url.to_owned(),
+        });
+        settings.docker_hosts = engines.collect();
+    }
+}

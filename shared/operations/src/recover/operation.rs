@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a recovery, and its state between them.
+//!
+//! Until the new cluster starts, a resumed run begins again at the first step. The members may
+//! have run in the meantime, so nothing that was derived from their files is reused.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::model::{Observation, Refusal};
+use diagnosis::recovery::Source;
+use engine::journal::Outcome;
+use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
+use etcd_files::DbReport;
+
+use super::files::CopyDirectory;
+use super::member::Member;
+use super::plan::{Plan, rejoins};
+use super::programs::Programs;
+use super::record::Record;
+
+pub struct Recovery {
+    pub(super) context: Context,
+    pub(super) record: Record,
+    pub(super) is_resumed: bool,
+    pub(super) observation: Observation,
+    /// Members are only ever appended, because the record refers to them by position.
+    pub(super) members: Vec<Member>,
+    pub(super) copies: CopyDirectory,
+    /// The check of `--snapshot`.
+    pub(super) snapshot: Option<DbReport>,
+    pub(super) source: Option<Source>,
+    pub(super) programs: Programs,
+    /// Empty in a resumed run.
+    pub(super) plan: Plan,
+}
+
+#[async_trait(?Send)]
+impl Operation for Recovery {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        self.describe_plan()
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        use Stage::{Choose, Lock, Reobserve, Replay, Restore, Start, Stop, Swap, Unlock};
+        if !self.plan.refusals.is_empty() {
+            return Vec::new();
+        }
+        let others = self.members.iter().enumerate();
+        let others =
+            others.filter(|(position, member)| rejoins(member) && *position != self.record.first);
+        let joins = others.map(|(position, member)| Stage::Join {
+            position,
+            name: member.name().to_owned(),
+        });
+        let stages = self
+            .is_resumed
+            .then_some(Reobserve)
+            .into_iter()
+            .chain([Lock, Stop, Choose, Replay, Restore, Swap, Start])
+            .chain(joins)
+            .chain([Unlock]);
+        stages.map(|stage| Box::new(stage) as _).collect()
+    }
+
+    fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
+        if next != StepId::Observe {
+            self.record.step = next;
+        }
+        self.store()
+    }
+
+    fn can_roll_back(&self) -> bool {
+        self.rollback_refusal().is_none()
+    }
+
+    fn rollback_refusal(&self) -> Option<Refusal> {
+        // After an attempt to start the new cluster, only its log shows whether it is too late.
+        self.too_late().filter(|_| !self.is_start_pending())
+    }
+
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        self.undo_as_requested().await?;
+        let sentence = "rolled back: the members have their old data and settings again";
+        Ok((Outcome::RolledBack, sentence.to_owned()))
+    }
+
+    /// A resumed run stays unfinished, because the user may only have to add a flag.
+    async fn undo_refused(&mut self) -> Result<bool, Failure> {
+        let undoes = !self.is_resumed && !self.has_started();
+        if undoes {
+            self.undo().await?;
+        }
+        Ok(undoes)
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        self.describe_result()
+    }
+}
+
+enum Stage {
+    Reobserve,
+    Lock,
+    Stop,
+    Choose,
+    Replay,
+    Restore,
+    Swap,
+    Start,
+    Join { position: usize, name: String },
+    Unlock,
+}
+
+#[async_trait(?Send)]
+impl Step<Recovery> for Stage {
+    fn id(&self) -> StepId {
+        match self {
+            Self::Reobserve => StepId::Observe,
+            Self::Lock => StepId::Lock,
+            Self::Stop => StepId::Stop,
+            Self::Choose => StepId::Choose,
+            Self::Replay => StepId::Replay,
+            Self::Restore => StepId::Restore,
+            Self::Swap => StepId::Swap,
+            Self::Start => StepId::Start,
+            Self::Join { .. } => StepId::Join,
+            Self::Unlock => StepId::Unlock,
+        }
+    }
+
+    fn member(&self) -> Option<String> {
+        match self {
+            Self::Join { name, .. } => Some(name.clone()),
+            _ => None,
+        }
+    }
+
+    fn is_reversible(&self) -> bool {
+        self.id() < StepId::Start
+    }
+
+    fn is_done(&self, recovery: &Recovery) -> bool {
+        match self {
+            Self::Reobserve => false,
+            Self::Join { position, .. } => {
+                let record = &recovery.members[*position].record;
+                // A node that was unreachable when the others were locked is left alone.
+                record.has_joined || (recovery.has_started() && record.address.is_none())
+            }
+            _ => recovery.record.step > self.id(),
+        }
+    }
+
+    fn describe(&self, recovery: &Recovery) -> StepText {
+        let first = recovery.first().name();
+        let effect = match self {
+            Self::Reobserve => "Check what has changed since the interruption.".to_owned(),
+            Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
+            Self::Stop => "Stop every reachable member and keep it from restarting.".to_owned(),
+            Self::Choose => "Read the files again, and check the source.".to_owned(),
+            Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
+            Self::Restore => {
+                "Restore it with a new cluster id and a bumped, compacted revision.".to_owned()
+            }
+            Self::Swap => {
+                format!("Rename the old data of {first}, and put the restored data in its place.")
+            }
+            Self::Start => {
+                format!("Start {first} alone. After its first write, there is no rollback.")
+            }
+            Self::Join { name, .. } => {
+                format!("Rename the old data of {name}, and add it as a new member.")
+            }
+            Self::Unlock => "Release the locks.".to_owned(),
+        };
+        StepText::new(effect, [])
+    }
+
+    async fn run(&self, recovery: &mut Recovery) -> Result<(), Failure> {
+        match self {
+            Self::Reobserve => recovery.reobserve().await,
+            Self::Lock => recovery.lock().await,
+            Self::Stop => recovery.stop().await,
+            Self::Choose => recovery.choose_again().await,
+            Self::Replay => recovery.recover_data().await,
+            Self::Restore => {
+                recovery.record.new_cluster = Some(recovery.restore(recovery.data()?).await?);
+                Ok(())
+            }
+            Self::Swap => recovery.swap().await,
+            Self::Start => recovery.start().await,
+            Self::Join { position, .. } => recovery.join(*position).await,
+            Self::Unlock => recovery.unlock().await,
+        }
+    }
+}

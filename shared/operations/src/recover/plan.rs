@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Chooses the source and the first member, and builds the plan that the user confirms.
+
+use base::error::ShownError;
+use base::shell::quote;
+use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
+use diagnosis::recovery::{
+    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
+};
+use engine::Failure;
+use engine::refuse;
+
+use super::Recovery;
+use super::distributions;
+use super::files::{identity, sound};
+use super::member::Member;
+use super::programs::{Needs, Programs};
+
+/// What a recovery would do.
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub cluster_id: Option<ClusterId>,
+    pub candidates: Vec<Candidate>,
+    /// The data that is restored, in words.
+    pub source: Option<String>,
+    /// The expected result. It is worked out again once the members are stopped.
+    pub loss: Option<Loss>,
+    /// The members of the new cluster, in the order in which they start.
+    pub members: Vec<String>,
+    pub refusals: Vec<Refusal>,
+}
+
+impl Recovery {
+    /// Reads every member's files and checks every refusal. Changes nothing.
+    pub(super) async fn make_plan(&mut self) -> Result<(), ShownError> {
+        let mut plan = Plan::default();
+        match self.prepare(&mut plan).await {
+            Ok(()) => self.context.run_mut().place = self.first().reached()?.0.view.place.clone(),
+            Err(Failure::Refused(refusals)) => plan.refusals = refusals,
+            Err(failure) => return Err(failure.into_error()),
+        }
+        self.record.promised_no_loss = plan.loss == Some(Loss::None);
+        self.context.run_mut().cluster = plan.cluster_id.unwrap_or_default().to_string();
+        self.plan = plan;
+        Ok(())
+    }
+
+    pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), Failure> {
+        self.check_snapshot().await?;
+        self.check_quorum_is_lost(None)?;
+        self.read_members().await?;
+        if !self.context.has_begun() {
+            self.check_destroyed(&self.record.choices.destroyed)?;
+        }
+        let evidence = self.evidence()?;
+        plan.candidates.clone_from(&evidence.candidates);
+        plan.cluster_id = evidence
+            .candidates
+            .iter()
+            .find_map(|member| member.cluster_id);
+        self.check_locks()?;
+        self.check_quorum_is_lost(Some(&evidence))?;
+        self.check_members_can_start()?;
+        // Starting intact members needs none of the things that a recovery needs from the nodes.
+        self.check_is_needed(&evidence)?;
+        self.check_nodes()?;
+        // The flags that these refusals suggest must not be offered while the cluster is running.
+        let source = match self.choose(&evidence) {
+            Err(failure) if !is_about_unreached(&failure) => return Err(failure),
+            source => self.check_unreached_are_silent().await.and(source)?,
+        };
+        plan.source = Some(self.describe(source));
+        plan.loss = Some(evidence.loss(source, None));
+        self.record.first = self.choose_first(source)?;
+        let others = self
+            .members
+            .iter()
+            .filter(|member| rejoins(member) && member.name() != self.first().name());
+        let members = std::iter::once(self.first()).chain(others);
+        plan.members = members.map(|member| member.name().to_owned()).collect();
+        self.check_snapshot_version()?;
+        self.check_space(source)?;
+        self.check_login()?;
+        let _progress = self.context.progress("looking for etcd's binaries", None);
+        let mut urls = self
+            .members
+            .iter()
+            .flat_map(|member| &member.record.target.peer_urls);
+        let peers_use_tls = urls.all(|url| url.starts_with("https://"));
+        let needs = Needs {
+            peers_use_tls,
+            replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
+        };
+        self.programs = Programs::find(self.first(), &self.record.choices, needs).await?;
+        Ok(())
+    }
+
+    /// Refuses with the commands that start the intact members, if those are enough for a quorum.
+    fn check_is_needed(&self, evidence: &Evidence) -> Result<(), Failure> {
+        let blocker = evidence.blocker(self.record.choices.accept_data_loss);
+        let Some(refusal) = blocker.filter(|refusal| refusal.id == RefusalId::MembersIntact) else {
+            return Ok(());
+        };
+        let members = self.members.iter().zip(&evidence.candidates);
+        let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
+        let processes = stopped.filter_map(|(member, _)| member.process.as_ref());
+        refuse(refusal.with(processes.filter_map(|p| start_command(&self.observation, p))))
+    }
+
+    /// The source, unless the members' files give a reason to refuse.
+    pub(crate) fn choose(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
+        self.check_is_needed(evidence)?;
+        let blocker = evidence.blocker(self.record.choices.accept_data_loss);
+        if let Some((refusal, member)) = blocker.clone().zip(evidence.suggested_source()) {
+            let name = quote(&member.name);
+            let remedy = format!("{}. {name} appears to have the most data", refusal.remedy);
+            let command = format!("recover --dry-run --source {name}");
+            return refuse(
+                Refusal { remedy, ..refusal }.with([self.context.options.command(&command)]),
+            );
+        }
+        let servers = self.members.iter().flat_map(|member| &member.server);
+        if let Some(refusal) = distributions::refusal(&self.observation, evidence, servers) {
+            return refuse(refusal);
+        }
+        if self.members.iter().all(|member| member.node.is_none()) {
+            return refuse(Refusal::new(
+                RefusalId::NodeUnreachable,
+                "a recovery needs access to the nodes, and none was reached",
+                "add `--ssh USER@HOST`, or `--docker-host URL` for each node",
+            ));
+        }
+        if let Some(refusal) = self.foreign_database().or(blocker) {
+            return refuse(refusal);
+        }
+        self.record.highest_revision = self
+            .record
+            .highest_revision
+            .max(evidence.highest_revision());
+        self.source = evidence.source();
+        self.source
+            .ok_or_else(|| Failure::failed("there is no data to restore"))
+    }
+
+    fn foreign_database(&self) -> Option<Refusal> {
+        let is_foreign =
+            |report| identity(report).is_some_and(|identity| !self.is_of_this_cluster(identity));
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|report| is_foreign(*report)) {
+            // Each restore changes the ids, so an older backup only has the addresses in common.
+            let entries = &identity(snapshot)?.members;
+            // The other members are only known from the snapshot itself.
+            let mut known = self
+                .members
+                .iter()
+                .filter(|member| member.node.is_some() || member.seen(&self.observation).is_some());
+            let shares_address =
+                known.any(|member| entries.iter().any(|entry| member.is_at(&entry.peer_urls)));
+            if !shares_address || self.record.choices.source.is_some() {
+                let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
+                return Some(Refusal::new(
+                    RefusalId::ClustersDiffer,
+                    format!(
+                        "the snapshot belongs to another cluster, whose members are {}",
+                        names.join(", ")
+                    ),
+                    "use a snapshot of this cluster",
+                ));
+            }
+        }
+        let member = self.members.iter().find(|member| {
+            member.files.database().is_some_and(|report| {
+                sound(report).is_some_and(|database| database.applied_index > 0)
+                    && is_foreign(report)
+            })
+        })?;
+        Some(Refusal::new(
+            RefusalId::ClustersDiffer,
+            format!(
+                "the database of {} belongs to another cluster than the logs",
+                member.name()
+            ),
+            "if you do not need that database, stop etcd on its node and rename the file member/snap/db",
+        ))
+    }
+
+    /// Prefers the oldest etcd version, which the others can join, and then the node that has the database.
+    fn choose_first(&self, source: Source) -> Result<usize, Failure> {
+        let possible = self
+            .members
+            .iter()
+            .enumerate()
+            .filter_map(|(position, member)| {
+                let view = &member.node.as_ref()?.view;
+                let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
+                let rank = (version, source.base != BaseData::Member(position), position);
+                (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
+            });
+        match possible.min() {
+            Some((.., position)) => Ok(position),
+            None => refuse(Refusal::new(
+                RefusalId::CannotRecoverHere,
+                "the new cluster needs a first member that is a reachable voter without `--wal-dir`",
+                "on one voter, stop etcd, move its log to member/wal in its data directory and remove `--wal-dir` from its settings",
+            )),
+        }
+    }
+
+    pub(crate) fn describe(&self, source: Source) -> String {
+        let base = match source.base {
+            BaseData::Member(member) => format!("the database of {}", self.members[member].name()),
+            BaseData::Snapshot => "the snapshot file".to_owned(),
+            BaseData::Empty => "an empty database".to_owned(),
+        };
+        match source.log {
+            Some(member) => format!(
+                "the log of {}, replayed on {base}",
+                self.members[member].name()
+            ),
+            None => base,
+        }
+    }
+}
+
+/// Whether a refusal could be replaced by what the members that were not reached respond.
+fn is_about_unreached(failure: &Failure) -> bool {
+    let Failure::Refused(refusals) = failure else {
+        return false;
+    };
+    let mut ids = refusals.iter().map(|refusal| refusal.id);
+    ids.any(|id| {
+        matches!(
+            id,
+            RefusalId::OldMajorityMayLive | RefusalId::NewerDataExists
+        )
+    })
+}
+
+/// Learners stay stopped, because joining them would make them voters.
+pub(crate) fn rejoins(member: &Member) -> bool {
+    member.node.is_some() && member.record.role == Role::Voter
+}

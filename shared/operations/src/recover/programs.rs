@@ -1,0 +1,343 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The etcd binaries that replay a log and restore a snapshot on a node.
+
+use std::io;
+use std::path::Path;
+
+use base::error::ShownError;
+use cluster::machine::{CommandOutput, HELPER_INPUT};
+use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
+use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
+use engine::Failure;
+
+use super::member::Member;
+use super::record::Choices;
+use super::workspace::{Workspace, in_time};
+use engine::refuse;
+
+const DIRECTORIES: [&str; 7] = [
+    "/usr/local/bin",
+    "/usr/bin",
+    "/opt/bin",
+    "/opt/bitnami/etcd/bin",
+    "/bin",
+    "/usr/sbin",
+    "",
+];
+/// etcd's release binaries are about 25 MB each.
+const MAX_BINARY_BYTES: u64 = 100 << 20;
+const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
+
+/// Finding the programs changes nothing on the node, so they are known to run before anything is stopped.
+#[derive(Default)]
+pub(crate) struct Programs {
+    pub etcd: Program,
+    pub restore: Program,
+    /// What the replaying etcd needs in order to accept everything that the members accepted.
+    pub etcd_flags: Vec<String>,
+}
+
+/// What the replay requires of the node and its etcd.
+#[derive(Clone, Copy)]
+pub(crate) struct Needs {
+    pub peers_use_tls: bool,
+    /// Whether the replayed part of the log adds a learner.
+    pub replays_a_learner: bool,
+}
+
+/// A program on the node, or one that is sent along and runs from memory.
+#[derive(Default)]
+pub(crate) struct Program {
+    path: String,
+    binary: Vec<u8>,
+    /// Whether it gets a network namespace of its own. A container already has no network.
+    unshares_network: bool,
+}
+
+impl Program {
+    fn from_memory(binary: Vec<u8>) -> Self {
+        Self {
+            path: HELPER_INPUT.to_owned(),
+            binary,
+            ..Self::default()
+        }
+    }
+
+    fn from_file(path: &Path) -> Result<Self, ShownError> {
+        let binary = std::fs::metadata(path).and_then(|file| match file.len() {
+            1..=MAX_BINARY_BYTES => std::fs::read(path),
+            _ => Err(io::Error::other("it is empty or larger than 100 MiB")),
+        });
+        binary.map(Self::from_memory).map_err(|error| {
+            ShownError::usage(format!("cannot read the binary \"{}\"", path.display()))
+                .caused_by(error)
+        })
+    }
+
+    /// Runs it without etcd's environment variables. In a container, it
+    /// always runs in `/`. Dropping the call kills it.
+    pub async fn run(
+        &self,
+        workspace: &Workspace,
+        directory: &str,
+        arguments: &[&str],
+    ) -> io::Result<CommandOutput> {
+        let mut command = vec!["exec"];
+        if !workspace.is_container {
+            let script = r#"cd "$0" && exec "$@""#;
+            command.extend(["/bin/sh", "-c", script, directory]);
+        }
+        if self.unshares_network {
+            command.extend(["unshare", "--net"]);
+        }
+        command.push(&self.path);
+        command.extend(arguments);
+        workspace.machine.run_helper(&command, &self.binary).await
+    }
+
+    /// What it prints for `--help` or `--version`, or why it does not run.
+    async fn ask(&self, workspace: &Workspace, arguments: &[&str]) -> Result<String, ShownError> {
+        let output = in_time(self.run(workspace, "/", arguments)).await;
+        let output = output.map_err(|error| workspace.error("run a program", error))?;
+        Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+}
+
+impl Programs {
+    pub async fn find(member: &Member, choices: &Choices, needs: Needs) -> Result<Self, Failure> {
+        let mut programs = Self {
+            restore: restore_tool(member, choices).await?,
+            ..Self::default()
+        };
+        if choices.snapshot.is_none() || choices.source.is_some() {
+            let (node, workspace) = member.reached()?;
+            programs.etcd = server(member, choices, needs).await?;
+            let help = programs.etcd.ask(workspace, &["--help"]).await?;
+            programs.etcd_flags = replay_flags(&help, &node.view.settings);
+        }
+        Ok(programs)
+    }
+}
+
+/// etcd 3.6 does not start with more learners, or more v2 data, than these flags allow.
+fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
+    let flags = [
+        ("max-learners", Some("255")),
+        ("v2-deprecation", settings.get("v2-deprecation")),
+    ];
+    let known = flags
+        .into_iter()
+        .filter(|(flag, _)| help.contains(&format!("--{flag} ")));
+    known
+        .filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)))
+        .collect()
+}
+
+/// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
+fn version_in(text: &str) -> Option<Version> {
+    let lines = text.lines().filter(|line| line.starts_with("etcd"));
+    lines
+        .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
+        .next()
+}
+
+/// An older tool writes a member list that a newer server does not read.
+fn can_restore_for(tool: Option<Version>, server: Option<Version>) -> bool {
+    tool.map(Version::minor_pair) >= server.map(Version::minor_pair)
+}
+
+async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Failure> {
+    let (node, workspace) = member.reached()?;
+    for program in candidates(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
+        let help = program
+            .ask(workspace, &["snapshot", "restore", "--help"])
+            .await?;
+        if help.contains("--bump-revision") {
+            let version = version_in(&program.ask(workspace, &["version"]).await?);
+            if can_restore_for(version, member.version) {
+                return Ok(program);
+            }
+        }
+    }
+    let place = &node.view.place;
+    let sentence = match &choices.etcdutl {
+        Some(path) => format!(
+            "\"{}\" does not run on the node of {}, does not support `--bump-revision`, or is older than that member's etcd",
+            path.display(),
+            member.name()
+        ),
+        None => format!(
+            "{place} has no etcdutl or etcdctl of its own version that supports `--bump-revision`"
+        ),
+    };
+    // The etcdutl of 3.5 also restores the snapshots of 3.4.
+    let version = node
+        .view
+        .etcd_version
+        .filter(|version| *version >= Version::new(3, 5, 10));
+    refuse(download(
+        sentence,
+        version.unwrap_or(Version::new(3, 5, 30)),
+        "etcdutl",
+        "--etcdutl",
+    ))
+}
+
+async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Program, Failure> {
+    let (node, workspace) = member.reached()?;
+    let Some(own) = node.view.etcd_version else {
+        return refuse(Refusal::new(
+            RefusalId::NoRestoreTool,
+            format!("the etcd version of {} is unknown", node.view.place),
+            "check that its image or binary is present on the node",
+        ));
+    };
+    let fixed = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
+    let fixed = |version| fixed(version).filter(|_| needs.replays_a_learner);
+    for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
+        let version = version_in(&program.ask(workspace, &["--version"]).await?);
+        if version.is_some_and(|v| v.minor_pair() == own.minor_pair() && fixed(v).is_none()) {
+            return isolate(program, workspace, needs.peers_use_tls).await;
+        }
+    }
+    let (name, wanted) = (member.name(), fixed(own).unwrap_or(own));
+    let sentence = match wanted == own {
+        true => {
+            format!("no etcd {own} binary could be run on the node of {name} to replay the log")
+        }
+        false => format!("the log adds a learner, and etcd {own} on {name} cannot replay that"),
+    };
+    refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
+}
+
+/// The replay must not reach an old member. Where root cannot create a network namespace, as in a
+/// system container, TLS ensures that: the replay has neither the peers' CA nor a certificate.
+async fn isolate(
+    program: Program,
+    workspace: &Workspace,
+    peers_use_tls: bool,
+) -> Result<Program, Failure> {
+    if workspace.is_container {
+        return Ok(program);
+    }
+    let probe = in_time(workspace.machine.run(&["unshare", "--net", "true"])).await;
+    let unshares_network = probe
+        .map_err(|error| workspace.error("run unshare", error))?
+        .code
+        == Some(0);
+    if !unshares_network && !peers_use_tls {
+        return refuse(Refusal::new(
+            RefusalId::CannotRecoverHere,
+            format!(
+                "the replay cannot be isolated, because `unshare --net` fails on {} and the peers do not use TLS",
+                workspace.machine.name()
+            ),
+            "install util-linux on that node, or restore a backup with `--snapshot FILE`",
+        ));
+    }
+    Ok(Program {
+        unshares_network,
+        ..program
+    })
+}
+
+fn download(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
+    let release = format!("etcd-v{version}-linux-amd64");
+    let remedy = format!(
+        "download etcd's Linux release to this machine (arm64 for ARM nodes), then run this command again with `{flag} {release}/{program}`"
+    );
+    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with([format!(
+        "curl -fL https://github.com/etcd-io/etcd/releases/download/v{version}/{release}.tar.gz | tar xz"
+    )])
+}
+
+/// The file that the user gave, or else the programs in the member's image and on its node.
+async fn candidates(
+    member: &Member,
+    given: Option<&Path>,
+    names: &[&str],
+) -> Result<Vec<Program>, ShownError> {
+    if let Some(path) = given {
+        return Ok(vec![Program::from_file(path)?]);
+    }
+    let (node, workspace) = member.reached()?;
+    let mut programs = Vec::new();
+    if let Some(image) = node.manager.pod_image().await? {
+        let found = in_time(from_image(workspace, &image, names)).await;
+        programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
+    }
+    for name in names {
+        for path in DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
+            if workspace
+                .metadata(&path)
+                .await?
+                .is_some_and(|file| file.is_file())
+            {
+                programs.push(Program {
+                    path,
+                    ..Program::default()
+                });
+            }
+        }
+    }
+    Ok(programs)
+}
+
+/// Reads the first of these programs out of a static pod's image, if containerd has that image.
+async fn from_image(
+    workspace: &Workspace,
+    image: &str,
+    names: &[&str],
+) -> io::Result<Option<Program>> {
+    let machine = &workspace.machine;
+    let ctr = async |words: [&str; 3]| {
+        machine
+            .run(&[["ctr", "--namespace=k8s.io", "images"], words].concat())
+            .await
+    };
+    machine.run(&["mkdir", "-p", IMAGE_MOUNT]).await?;
+    // A killed run may have left an image mounted.
+    ctr(["unmount", "--rm", IMAGE_MOUNT]).await?;
+    let mut program = None;
+    if ctr(["mount", image, IMAGE_MOUNT]).await?.code == Some(0) {
+        for name in names {
+            let path = format!("{IMAGE_MOUNT}/usr/local/bin/{name}");
+            if let Ok(binary) = machine.read_range(&path, 0, MAX_BINARY_BYTES).await {
+                program = Some(Program::from_memory(binary));
+                break;
+            }
+        }
+        ctr(["unmount", "--rm", IMAGE_MOUNT]).await?;
+    }
+    machine.run(&["rmdir", IMAGE_MOUNT]).await?;
+    Ok(program)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_tool_must_be_as_new_as_the_server() {
+        let tool = version_in("etcdctl version: 3.4.45\nAPI version: 3.4\n");
+        let server = |text| version_in(text);
+        assert!(can_restore_for(tool, server("etcd Version: 3.4.23\n")));
+        assert!(!can_restore_for(tool, server("etcd Version: 3.6.14\n")));
+        assert!(!can_restore_for(None, server("etcd Version: 3.5.16\n")));
+    }
+
+    #[test]
+    fn the_replay_gets_only_the_flags_that_its_etcd_knows() {
+        let settings = EtcdConfig::from_command(["--v2-deprecation=write-only-skip-check"], []);
+        let help = "  --max-learners '1'\n  --v2-deprecation 'write-only'\n";
+        assert_eq!(
+            replay_flags(help, &settings),
+            [
+                "--max-learners=255",
+                "--v2-deprecation=write-only-skip-check"
+            ]
+        );
+        assert_eq!(replay_flags("  --name 'default'\n", &settings), [""; 0]);
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `recovery.json`, the file beside the journal from which an interrupted recovery is resumed.
+
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+use diagnosis::model::ClusterId;
+use diagnosis::recovery::{Loss, Role};
+use diagnosis::view::Target;
+use engine::StepId;
+use engine::journal::Journal;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+const FILE: &str = "recovery.json";
+
+/// The flags of `recover`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Choices {
+    pub source: Option<String>,
+    pub snapshot: Option<PathBuf>,
+    pub destroyed: Vec<String>,
+    pub accept_data_loss: bool,
+    pub etcdutl: Option<PathBuf>,
+    pub etcd_binary: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub choices: Choices,
+    /// The last step that began.
+    pub step: StepId,
+    /// The timestamp in the names of the renamed directories.
+    pub stamp: String,
+    pub members: Vec<MemberRecord>,
+    /// The position in `members` of the first member of the new cluster.
+    pub first: usize,
+    /// Whether the user agreed to a plan that loses no acknowledged write.
+    pub promised_no_loss: bool,
+    /// The highest revision seen anywhere, also in members that have been stopped since.
+    pub highest_revision: i64,
+    pub data: Option<RecoveredData>,
+    pub new_cluster: Option<ClusterId>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MemberRecord {
+    pub target: Target,
+    pub role: Role,
+    /// The engine or machine on which this recovery locks and stops it, if that was reached.
+    pub address: Option<String>,
+    /// When its log had last been written at the time the source was chosen.
+    pub log_modified: Option<Timestamp>,
+    pub has_joined: bool,
+}
+
+/// The data that the new cluster starts with.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RecoveredData {
+    pub source: String,
+    /// A verified copy on this machine.
+    pub snapshot: PathBuf,
+    /// Its revision before the bump.
+    pub revision: i64,
+    pub loss: Loss,
+}
+
+impl Record {
+    pub fn load(directory: &Path) -> Result<Self, ShownError> {
+        let path = directory.join(FILE);
+        let read = || -> std::io::Result<Self> {
+            let record: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
+            match record.first < record.members.len() {
+                true => Ok(record),
+                false => Err(std::io::Error::other("it does not list the first member")),
+            }
+        };
+        read().map_err(|error| {
+            ShownError::failed(format!("cannot read \"{}\"", path.display())).caused_by(error)
+        })
+    }
+
+    pub fn store(&self, journal: &Journal) -> Result<(), ShownError> {
+        let json = serde_json::to_vec_pretty(self)
+            .map_err(|error| ShownError::failed(format!("cannot write {FILE}")).caused_by(error))?;
+        Ok(journal.keep_file(FILE, &json)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_the_first_format_is_read() {
+        let record = Record::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata")).unwrap();
+        assert_eq!(record.step, StepId::Unlock);
+        assert_eq!(record.choices.destroyed, ["etcd-n2", "etcd-n3"]);
+        assert!(record.members[record.first].has_joined && record.new_cluster.is_some());
+        assert!(
+            record
+                .data
+                .unwrap()
+                .loss
+                .to_string()
+                .ends_with("not read in full: etcd-n2, etcd-n3.")
+        );
+    }
+}

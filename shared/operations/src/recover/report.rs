@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What the plan and the report say about a recovery.
+
+use base::error::ShownError;
+use base::human::counted;
+use cli::output::Style;
+use diagnosis::recovery::{Candidate, Lineage, Loss, Role};
+use engine::journal::Outcome;
+use engine::{Report, Summary, Table};
+use serde_json::json;
+
+use super::Recovery;
+use super::member::Member;
+
+impl Recovery {
+    pub(super) fn describe_plan(&self) -> Summary {
+        let plan = &self.plan;
+        let cluster = match plan.cluster_id {
+            _ if self.is_resumed => Some(self.context.run().cluster),
+            id => id.map(|id| id.to_string()),
+        };
+        let title = match &cluster {
+            _ if plan.candidates.is_empty() => String::new(),
+            Some(id) => format!("stop every member and recover cluster {id}"),
+            None => "stop every member and recover this cluster".to_owned(),
+        };
+        let source = plan.source.clone().map(|source| ("source", source));
+        let result = plan
+            .loss
+            .as_ref()
+            .map(|expected| ("expected result", loss(expected)));
+        let problems = plan.candidates.iter().flat_map(|member| {
+            member
+                .problems
+                .iter()
+                .map(|problem| format!("{}: {problem}", member.name))
+        });
+        Summary {
+            schema: "kubectl-etcd/recover-plan/v1",
+            cluster_id: plan.cluster_id,
+            title,
+            confirmation: cluster.unwrap_or_else(|| "recover".to_owned()),
+            facts: source.into_iter().chain(result).collect(),
+            table: Table {
+                columns: &[
+                    "MEMBER", "ROLE", "STATE", "TERM", "INDEX", "REVISION", "FILES",
+                ],
+                rows: plan.candidates.iter().map(row).collect(),
+            },
+            details: json!({
+                "candidates": plan.candidates,
+                "source": plan.source,
+                "loss": plan.loss,
+                "members": plan.members,
+            }),
+            notes: problems.collect(),
+            refusals: plan.refusals.clone(),
+        }
+    }
+
+    pub(super) fn describe_result(&self) -> Result<Report, ShownError> {
+        let (data, cluster_id) = (self.data()?, self.record.new_cluster.unwrap_or_default());
+        let names = |is_wanted: fn(&&Member) -> bool| -> Vec<&str> {
+            self.members
+                .iter()
+                .filter(is_wanted)
+                .map(Member::name)
+                .collect()
+        };
+        let members = names(|member| member.record.has_joined);
+        let left_out = names(|member| {
+            !member.record.has_joined
+                && (member.record.role != Role::Removed || member.node.is_some())
+        });
+        let mut next = Vec::new();
+        if !left_out.is_empty() {
+            next.push(format!(
+                "These are no longer members and must not start with their old data: {}.",
+                left_out.join(", ")
+            ));
+        }
+        if members.len() < 3 {
+            next.push(
+                "The cluster cannot tolerate a failure until it has three members.".to_owned(),
+            );
+        }
+        if data.loss != Loss::None {
+            next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
+        }
+        let cleanups = members
+            .iter()
+            .map(|name| self.context.options.cleanup_command(name));
+        next.push(format!(
+            "To delete the old data once you no longer need it:\n  {}",
+            cleanups.collect::<Vec<_>>().join("\n  ")
+        ));
+        Ok(Report {
+            subject: format!(
+                "the cluster with {}",
+                counted(members.len() as u64, "member")
+            ),
+            result: members.join(", "),
+            facts: vec![
+                ("result", loss(&data.loss)),
+                ("source", data.source.clone()),
+                ("revision", format!("{} before the bump", data.revision)),
+                ("cluster", cluster_id.to_string()),
+                (
+                    "old data",
+                    format!("{} in each member's data directory", self.old_data()),
+                ),
+            ],
+            details: json!({
+                "cluster_id": cluster_id,
+                "source": data.source,
+                "revision": data.revision,
+                "loss": data.loss,
+                "members": members,
+                "left_out": left_out,
+                "old_data": self.old_data(),
+            }),
+            snapshot: Some(data.snapshot.clone()),
+            next,
+            ..Report::new(
+                &self.context,
+                "kubectl-etcd/recover-report/v1",
+                Outcome::Recovered,
+            )
+        })
+    }
+}
+
+fn row(member: &Candidate) -> Vec<String> {
+    let cell = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
+    let files = match (member.log, member.database) {
+        _ if !member.presence.is_reached() => "not read",
+        _ if member.history == Lineage::Different => "other history",
+        (Some(_), Some(_)) if member.is_intact => "intact",
+        (Some(_), Some(_)) if member.has_sound_files => "log and database",
+        (Some(_), Some(_)) => "inconsistent",
+        (Some(_), None) => "log only",
+        (None, Some(_)) => "database only",
+        (None, None) => "unusable",
+    };
+    vec![
+        member.name.clone(),
+        format!("{:?}", member.role).to_lowercase(),
+        format!("{:?}", member.presence).to_lowercase(),
+        cell(member.log.map(|log| log.end.term.to_string())),
+        cell(member.log.map(|log| log.end.index.to_string())),
+        cell(
+            member
+                .database
+                .or(member.live)
+                .map(|database| database.revision.to_string()),
+        ),
+        files.to_owned(),
+    ]
+}
+
+fn loss(loss: &Loss) -> String {
+    match loss {
+        Loss::None => Style::Good,
+        Loss::AtLeast { .. } => Style::Bad,
+        Loss::Unknown { .. } => Style::Warning,
+    }
+    .paint(loss)
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Rolls a recovery back.
+
+use base::error::ShownError;
+use base::shell::quote;
+use diagnosis::model::{Refusal, RefusalId};
+use engine::Failure;
+use engine::stamp;
+use jiff::Timestamp;
+
+use super::Recovery;
+use super::files::read_history;
+use super::plan::rejoins;
+use engine::StepId;
+use engine::refuse;
+
+impl Recovery {
+    /// Whether the new cluster was started, or that was attempted.
+    pub(super) fn has_started(&self) -> bool {
+        self.record.step >= StepId::Start
+    }
+
+    pub(super) fn too_late(&self) -> Option<Refusal> {
+        (self.has_started() && !self.is_new_cluster_destroyed()).then(|| {
+            Refusal::new(
+                RefusalId::TooLate,
+                "the new cluster has been started and may have accepted writes",
+                "resume the recovery instead. The old data is still on the nodes",
+            )
+        })
+    }
+
+    fn is_new_cluster_destroyed(&self) -> bool {
+        self.is_only_member_unreachable() && self.is_destroyed(self.first())
+    }
+
+    pub(super) fn is_start_pending(&self) -> bool {
+        let first = self.first();
+        self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
+    }
+
+    /// Stops the first member and returns to the step before its start, unless it has taken a write.
+    async fn undo_start(&mut self) -> Result<(), Failure> {
+        let (node, workspace) = self.first().reached()?;
+        let is_unused = async || {
+            let history = read_history(workspace, &self.copies).await?;
+            let is_whole = history.filter(|history| history.offset() == 0);
+            Ok::<_, ShownError>(is_whole.is_some_and(|history| !history.has_writes()))
+        };
+        // The first check leaves a cluster that is in use running. Only the second proves anything.
+        if !self.has_new_data(node) || !is_unused().await? {
+            return Ok(());
+        }
+        node.manager.stop().await?;
+        if is_unused().await? {
+            self.record.step = StepId::Swap;
+            self.store()?;
+        }
+        Ok(())
+    }
+
+    /// Whether the first member is unreachable while all others still have their old data in place.
+    pub(crate) fn is_only_member_unreachable(&self) -> bool {
+        let mut others = self.members.iter().filter(|member| {
+            member.record.address.is_some() && member.name() != self.first().name()
+        });
+        self.is_first_unreachable()
+            && others.all(|member| {
+                member.node.as_ref().is_some_and(|node| {
+                    node.view.data.identity.is_some() && !self.has_new_data(node)
+                })
+            })
+    }
+
+    fn is_first_unreachable(&self) -> bool {
+        let seen = self.first().seen(&self.observation);
+        self.first().node.is_none()
+            && !seen.is_some_and(|seen| seen.answered() || seen.peer_tls.value().is_some())
+    }
+
+    /// The other members join through the first one, so waiting without it would be pointless.
+    pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
+        let has_joins = self
+            .members
+            .iter()
+            .any(|member| rejoins(member) && !member.record.has_joined);
+        let was_removed = self.is_destroyed(self.first()) && self.joined_member().is_some();
+        if !has_joins || was_removed || !self.is_first_unreachable() {
+            return Ok(());
+        }
+        let name = self.first().name();
+        let error = ShownError::failed(format!(
+            "{name}, the first member of the new cluster, is unreachable"
+        ))
+        .hinted("Bring its node back, then resume.");
+        Err(error.hinted(match self.is_only_member_unreachable() {
+            true => format!("If that machine is permanently lost, roll back and recover again:\n  {} --destroyed {}", self.context.rollback_command(), quote(name)),
+            false => format!("If that machine is permanently lost, run:\n  {} --destroyed {}", self.context.resume_command(), quote(name)),
+        }))
+    }
+
+    /// Puts every member back as it was found.
+    pub(super) async fn undo_as_requested(&mut self) -> Result<(), Failure> {
+        if self.is_start_pending() {
+            self.undo_start().await?;
+        }
+        self.too_late().map_or(Ok(()), refuse)?;
+        self.undo().await?;
+        if self.has_started() {
+            let name = self.first().name();
+            let snapshot = quote(&self.data()?.snapshot.to_string_lossy());
+            let command = format!("recover --snapshot {snapshot} --destroyed {}", quote(name));
+            self.context.warn(&format!(
+                "any writes that {name} accepted after the restore are lost. To restore the recovered data on the other members, run:\n  {}",
+                self.context.options.command(&command)
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn undo(&mut self) -> Result<(), Failure> {
+        if !self.has_started() {
+            self.undo_swap().await?;
+        }
+        for (position, node) in self
+            .nodes()
+            .filter(|(_, node)| node.is_locked_by(&self.context.holder.run))
+        {
+            if let Some(saved) = self.saved(position)? {
+                node.manager.restore(&saved).await?;
+            }
+            node.manager.release().await?;
+        }
+        self.check_none_was_lost()?;
+        self.name_snapshots();
+        Ok(())
+    }
+
+    /// They are kept, because one of them may be the only sound copy of the data.
+    fn name_snapshots(&self) {
+        let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
+        let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
+        for path in paths.filter(|path| path.exists()) {
+            self.context.note(&format!(
+                "The snapshot {} was kept. It contains every Secret, so delete it when you no longer need it.",
+                path.display()
+            ));
+        }
+    }
+
+    /// Gives the first member its old data back, and removes the scratch directory.
+    pub(crate) async fn undo_swap(&mut self) -> Result<(), Failure> {
+        self.refresh_nodes().await?;
+        let is_gone = self.first().node.is_none() && self.is_destroyed(self.first());
+        if self.record.step == StepId::Swap && !is_gone {
+            let (node, workspace) = self.first().reached()?;
+            if self.has_new_data(node) {
+                // It is kept, because somebody may have started it by hand and written to it.
+                node.manager.stop().await?;
+                node.manager.set_aside(&stamp(Timestamp::now())).await?;
+            }
+            if let Some(saved) = self.saved(self.record.first)? {
+                node.manager.undo_start(&saved, &self.record.stamp).await?;
+            }
+            let old = workspace.places.beside(&self.old_data());
+            if workspace.metadata(&old).await?.is_some() {
+                workspace
+                    .helper(&["rename", &old, &workspace.places.member()])
+                    .await?;
+            }
+        }
+        if let Some(workspace) = &self.first().workspace {
+            workspace.remove_scratch().await?;
+        }
+        self.record.step = StepId::Lock;
+        self.store()?;
+        Ok(self.refresh_nodes().await?)
+    }
+}

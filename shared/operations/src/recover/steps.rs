@@ -1,0 +1,318 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a recovery, except for the restore and the joins.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use cluster::etcd::EtcdClient;
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::recovery::{Database, Loss};
+use engine::journal::{Event, Journal, definition_in};
+use engine::{Failure, StepId, refuse};
+use futures_util::future::join_all;
+use node::view::RuntimeState;
+use node::{MemberDefinition, NewStart};
+
+use super::Recovery;
+use super::files::sound;
+use super::member::Node;
+use super::plan::Plan;
+use super::record::RecoveredData;
+use super::restore::RESTORED;
+use crate::steps::save_snapshot;
+
+impl Recovery {
+    /// The first step of a resumed run.
+    pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
+        if !self.has_started() {
+            self.undo_swap().await?;
+            return self.prepare(&mut Plan::default()).await;
+        }
+        self.hold_again().await?;
+        if !self.is_only_member_unreachable() {
+            self.remove_destroyed().await?;
+        }
+        Ok(self.check_first_is_reachable()?)
+    }
+
+    /// Locks every node and saves its definition.
+    pub(super) async fn lock(&mut self) -> Result<(), Failure> {
+        for (position, node) in self.nodes() {
+            node.manager.lock(&self.context.holder).await?;
+            let journal = Journal::open(&self.member_runs(position), &self.context.holder.run)?;
+            // A second definition would be that of a member which this run has stopped.
+            if self.saved(position)?.is_none() {
+                journal.keep_definition(&node.manager.definition(&self.new_start(node)).await?)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn stop(&mut self) -> Result<(), Failure> {
+        // The quorum may have returned while the user was reading the plan.
+        self.observation = self.context.cluster.observe_members(false).await?;
+        let evidence = self.evidence()?;
+        self.check_quorum_is_lost(Some(&evidence))?;
+        self.check_unreached_are_silent().await?;
+        for (position, candidate) in evidence.candidates.iter().enumerate() {
+            // A running member can still serve a database that was deleted under it.
+            let member = &self.members[position];
+            if candidate.live.is_some()
+                && member.files.database().is_none()
+                && let Some(endpoint) = member
+                    .seen(&self.observation)
+                    .and_then(|seen| seen.endpoint.as_ref())
+            {
+                let path = self.snapshot_path(&format!("-live-{position}"));
+                let client = self.context.cluster.client(endpoint).await?;
+                self.save_snapshot(&client, &path).await?;
+                self.context.note(&format!(
+                    "saved a snapshot of {} as {}",
+                    member.name(),
+                    path.display()
+                ));
+            }
+        }
+        for member in &mut self.members {
+            if member
+                .node
+                .as_ref()
+                .is_some_and(|node| node.view.runtime != RuntimeState::Stopped)
+            {
+                member.files.forget_last_segment();
+            }
+        }
+        let _progress = self.context.progress("stopping the members", None);
+        for result in join_all(self.nodes().map(|(_, node)| node.manager.stop())).await {
+            result?;
+        }
+        Ok(self.refresh_nodes().await?)
+    }
+
+    /// Only the files of stopped members prove anything.
+    pub(super) async fn choose_again(&mut self) -> Result<(), Failure> {
+        for member in &mut self.members {
+            if let Some(workspace) = &member.workspace {
+                member.record.log_modified = workspace.log_modified().await?;
+            }
+        }
+        self.read_members().await?;
+        self.choose(&self.evidence()?).map(drop)
+    }
+
+    pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
+        let evidence = self.evidence()?;
+        let source = self.choose(&evidence)?;
+        let (snapshot, revision) = self.materialize(source).await?;
+        let loss = evidence.loss(source, Some(revision));
+        let is_agreed = match loss {
+            Loss::None => true,
+            _ if self.record.promised_no_loss => false,
+            Loss::AtLeast { .. } => self.record.choices.accept_data_loss,
+            Loss::Unknown { .. } => true,
+        };
+        if !is_agreed {
+            return refuse(Refusal::new(
+                RefusalId::NewerDataExists,
+                format!("the result is worse than the plan that you confirmed. {loss}"),
+                "after the rollback, run `kubectl etcd-replace recover` again to see the new plan",
+            ));
+        }
+        self.record.data = Some(RecoveredData {
+            source: self.describe(source),
+            snapshot,
+            revision,
+            loss,
+        });
+        Ok(())
+    }
+
+    pub(super) async fn swap(&mut self) -> Result<(), Failure> {
+        self.refresh_nodes().await?;
+        for (position, node) in self.nodes() {
+            let is_held =
+                node.view.runtime == RuntimeState::Stopped && !node.view.restarts_by_itself;
+            if !is_held
+                || !node.is_locked_by(&self.context.holder.run)
+                || self.has_log_changed(position).await?
+            {
+                return Err(Failure::failed(format!(
+                    "{} was started or unlocked during the recovery",
+                    node.view.place
+                )));
+            }
+        }
+        self.set_aside(self.record.first).await?;
+        let (_, workspace) = self.first().reached()?;
+        Ok(workspace
+            .helper(&[
+                "rename",
+                &workspace.scratch_path(RESTORED),
+                &workspace.places.member(),
+            ])
+            .await?)
+    }
+
+    pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
+        let member = &self.members[position];
+        Ok(member.reached()?.1.log_modified().await? != member.record.log_modified)
+    }
+
+    pub(crate) async fn set_aside(&self, position: usize) -> Result<(), Failure> {
+        let (node, _) = self.members[position].reached()?;
+        for (from, to) in node.manager.set_aside(&self.record.stamp).await? {
+            self.context.write(Event::SetAside { from, to })?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn unlock(&mut self) -> Result<(), Failure> {
+        self.check_none_was_lost()?;
+        // Each join has already waited for its own node.
+        if let Some(node) = &self.first().node {
+            let _progress = self
+                .context
+                .progress("waiting for the first member's node", None);
+            if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
+                self.context.warn(&warning);
+            }
+        }
+        for (_, node) in self
+            .nodes()
+            .filter(|(_, node)| node.is_locked_by(&self.context.holder.run))
+        {
+            node.manager.release().await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a node that this run has stopped is now unreachable.
+    pub(crate) fn check_none_was_lost(&self) -> Result<(), ShownError> {
+        let lost = self.members.iter().find(|member| {
+            member.record.address.is_some()
+                && member.node.is_none()
+                && !member.record.has_joined
+                && !self.is_destroyed(member)
+        });
+        lost.map_or(Ok(()), |member| {
+            let name = base::shell::quote(member.name());
+            Err(member.unreachable().hinted(format!(
+                "if that machine is gone for good, add `--destroyed {name}`"
+            )))
+        })
+    }
+
+    pub(crate) fn old_data(&self) -> String {
+        format!("member.before-{}", self.record.stamp)
+    }
+
+    pub(crate) fn data(&self) -> Result<&RecoveredData, ShownError> {
+        self.record
+            .data
+            .as_ref()
+            .ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
+    }
+
+    pub(crate) fn has_new_data(&self, node: &Node) -> bool {
+        node.view
+            .data
+            .identity
+            .is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
+    }
+
+    pub(crate) fn new_start(&self, node: &Node) -> NewStart {
+        NewStart {
+            initial_cluster: self.first().peers(),
+            removed: node.view.forbidden.clone(),
+        }
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
+        self.members
+            .iter()
+            .enumerate()
+            .filter_map(|(position, member)| Some((position, member.node.as_ref()?)))
+    }
+
+    pub(crate) async fn refresh_nodes(&mut self) -> Result<(), ShownError> {
+        let nodes = self
+            .members
+            .iter_mut()
+            .filter_map(|member| member.node.as_mut());
+        join_all(nodes.map(Node::refresh))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    /// Each member has a journal of its own, with its definition and the steps of its join.
+    pub(crate) fn member_runs(&self, position: usize) -> PathBuf {
+        self.context.run().folder.join(format!("member-{position}"))
+    }
+
+    pub(crate) fn saved(&self, position: usize) -> Result<Option<MemberDefinition>, ShownError> {
+        Ok(definition_in(
+            &self.member_runs(position).join(&self.context.holder.run),
+        )?)
+    }
+
+    pub(crate) fn store(&mut self) -> Result<(), ShownError> {
+        if self.record.step == StepId::Lock {
+            for member in self
+                .members
+                .iter_mut()
+                .filter(|member| member.node.is_some())
+            {
+                member.record.address = member.node.as_ref().map(|node| node.address.clone());
+            }
+        }
+        self.record.members = self
+            .members
+            .iter()
+            .map(|member| member.record.clone())
+            .collect();
+        self.record.store(self.context.journal()?)
+    }
+
+    /// Repeats `attempt` until it succeeds or `--wait` has passed.
+    pub(crate) async fn wait_for<T>(
+        &self,
+        what: &str,
+        attempt: impl AsyncFn() -> Result<T, ShownError>,
+    ) -> Result<T, ShownError> {
+        let (progress, began) = (self.context.progress(what, None), Instant::now());
+        loop {
+            match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(error) if began.elapsed() > self.context.options.wait() => {
+                    return Err(
+                        ShownError::failed(format!("timed out {what}")).caused_by(error.message())
+                    );
+                }
+                // Failures are expected at first, while etcd is starting.
+                Err(error) if began.elapsed() > Duration::from_secs(10) => {
+                    progress.set_message(format!("{what}: {}", error.message()));
+                }
+                Err(_) => {}
+            }
+            self.context.pause().await?;
+        }
+    }
+
+    /// Streams a member's snapshot to `path`, which only ever holds a verified one.
+    pub(super) async fn save_snapshot(
+        &self,
+        client: &EtcdClient,
+        path: &Path,
+    ) -> Result<Database, ShownError> {
+        let (from, partial) = (
+            client.endpoint().to_string(),
+            self.copies.path.join("snapshot.db.part"),
+        );
+        let saved = save_snapshot(&self.context, client, &from, &partial, path).await;
+        sound(&saved.map_err(Failure::into_error)?.report)
+            .ok_or_else(|| ShownError::failed(format!("the snapshot from {from} has no revision")))
+    }
+}

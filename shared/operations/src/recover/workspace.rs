@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A member's data directory, and the scratch directory inside it in which a recovery works.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cli::system::private_file;
+use cluster::machine::{Machine, Metadata};
+use indicatif::ProgressBar;
+use jiff::Timestamp;
+use node::{Places, RECOVERY_DIRECTORY};
+use node_helper::Outcome;
+
+use super::files::local_error;
+
+/// Files are transferred in parts of this size, which bounds the memory that is used.
+const PART_BYTES: u64 = 8 << 20;
+/// A copy within a node is synced after each part, so its parts are larger.
+const COPY_BYTES: u64 = 128 << 20;
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(crate) struct Workspace {
+    /// The node, or a container without a network that has the member's image and data.
+    pub machine: Arc<dyn Machine>,
+    pub is_container: bool,
+    pub places: Places,
+    /// The node helper only deletes directories whose names end like this one.
+    pub scratch: String,
+}
+
+impl Workspace {
+    pub fn new(machine: Arc<dyn Machine>, is_container: bool, places: Places, stamp: &str) -> Self {
+        let scratch = places.beside(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
+        Self {
+            machine,
+            is_container,
+            places,
+            scratch,
+        }
+    }
+
+    pub(crate) fn scratch_path(&self, name: &str) -> String {
+        format!("{}/{name}", self.scratch)
+    }
+
+    pub fn error(&self, action: &str, cause: impl std::fmt::Display) -> ShownError {
+        ShownError::failed(format!("cannot {action} on {}", self.machine.name())).caused_by(cause)
+    }
+
+    /// Returns `None` if the path does not exist.
+    async fn read<T>(
+        &self,
+        path: &str,
+        call: impl Future<Output = io::Result<T>>,
+    ) -> Result<Option<T>, ShownError> {
+        match in_time(call).await {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(self.error(&format!("read \"{path}\""), error)),
+        }
+    }
+
+    pub async fn metadata(&self, path: &str) -> Result<Option<Metadata>, ShownError> {
+        self.read(path, self.machine.metadata(path)).await
+    }
+
+    /// The regular files in a directory, which need not exist.
+    pub async fn files(&self, directory: &str) -> Result<Vec<(String, Metadata)>, ShownError> {
+        let names = self.read(directory, self.machine.list(directory)).await?;
+        let mut files = Vec::new();
+        for name in names.unwrap_or_default() {
+            let metadata = self.metadata(&format!("{directory}/{name}")).await?;
+            files.extend(
+                metadata
+                    .filter(Metadata::is_file)
+                    .map(|metadata| (name, metadata)),
+            );
+        }
+        Ok(files)
+    }
+
+    pub(crate) async fn log_modified(&self) -> Result<Option<Timestamp>, ShownError> {
+        let files = self.files(&self.places.wal()).await?.into_iter();
+        let segments = files.filter(|(name, _)| name.ends_with(".wal"));
+        Ok(segments.map(|(_, metadata)| metadata.modified()).max())
+    }
+
+    /// Runs one command of the node helper and returns its standard output.
+    async fn output(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
+        let output = in_time(self.machine.run_helper(command, input)).await?;
+        if output.code == Some(0) {
+            return Ok(output.stdout);
+        }
+        let text = [output.stdout, output.stderr].concat();
+        Err(
+            match node_helper::parse(&String::from_utf8_lossy(&text)).as_deref() {
+                Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
+                _ => io::Error::other("the node helper was killed or is from another release"),
+            },
+        )
+    }
+
+    pub async fn helper(&self, command: &[&str]) -> Result<(), ShownError> {
+        let result = self.output(command, &[]).await.map(drop);
+        result.map_err(|error| self.error(&format!("run `{}`", command.join(" ")), error))
+    }
+
+    pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
+        self.helper(&["remove-aside", &self.scratch]).await
+    }
+
+    /// The inner error means that the node cannot read the file, as on a failing disk.
+    pub async fn download(
+        &self,
+        from: &str,
+        size: u64,
+        to: &Path,
+        progress: &ProgressBar,
+    ) -> Result<io::Result<()>, ShownError> {
+        let file = private_file()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(to);
+        let mut file = file.map_err(local_error(to))?;
+        let end = self.output(&["data-end", from], &[]).await.ok();
+        let end = end
+            .and_then(|bytes| bytes.try_into().ok())
+            .map_or(size, u64::from_le_bytes);
+        progress.inc_length(end);
+        for offset in (0..end).step_by(PART_BYTES as usize) {
+            let part = self
+                .machine
+                .read_range(from, offset, PART_BYTES.min(end - offset));
+            let part = match in_time(part).await {
+                Ok(part) => part,
+                Err(error)
+                    if error.kind() == io::ErrorKind::TimedOut
+                        || self.machine.check_connection().is_err() =>
+                {
+                    return Err(self.error(&format!("read \"{from}\""), error));
+                }
+                Err(error) => return Ok(Err(error)),
+            };
+            file.write_all(&part).map_err(local_error(to))?;
+            progress.inc(part.len() as u64);
+        }
+        file.set_len(size.max(end)).map_err(local_error(to))?;
+        Ok(Ok(()))
+    }
+
+    pub async fn append(&self, to: &str, bytes: &[u8]) -> Result<(), ShownError> {
+        let result = self.output(&["append", to], bytes).await.map(drop);
+        result.map_err(|error| self.error(&format!("write \"{to}\""), error))
+    }
+
+    /// Writes the first `size` bytes of a local file to a new file in the scratch directory.
+    pub async fn upload(
+        &self,
+        from: &Path,
+        size: u64,
+        to: &str,
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        let mut file = File::open(from).map_err(local_error(from))?;
+        for offset in (0..size).step_by(PART_BYTES as usize) {
+            let mut part = vec![0; PART_BYTES.min(size - offset) as usize];
+            file.read_exact(&mut part).map_err(local_error(from))?;
+            self.append(to, &part).await?;
+            progress.inc(part.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// Like [`upload`](Self::upload), for a file that is already on this node.
+    pub async fn copy(
+        &self,
+        from: &str,
+        size: u64,
+        to: &str,
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        for offset in (0..size).step_by(COPY_BYTES as usize) {
+            let length = COPY_BYTES.min(size - offset);
+            self.helper(&[
+                "copy-part",
+                from,
+                to,
+                &offset.to_string(),
+                &length.to_string(),
+            ])
+            .await?;
+            progress.inc(length);
+        }
+        Ok(())
+    }
+}
+
+pub(crate) async fn in_time<T>(call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(TIMEOUT, call).await?
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reopens an unfinished run of any operation.
+
+use base::error::ShownError;
+use engine::interrupt::unless_stopped;
+use engine::journal::Run;
+use engine::{Environment, Kind, Operation, command};
+
+use crate::recover::Recovery;
+use crate::replace::Replacement;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Continuation {
+    Resume,
+    RollBack { yes: bool },
+}
+
+/// An unfinished run, as the user named it.
+pub struct Unfinished<'a> {
+    pub name: &'a str,
+    /// `None` if this machine has no journal of it. A replacement can then be taken over with the
+    /// record on its node.
+    pub run: Option<&'a Run>,
+    /// The machines that were lost since the run began.
+    pub destroyed: &'a [String],
+}
+
+/// What is done with an operation once it is open, whatever its type is.
+pub(crate) trait Driver {
+    type Output;
+
+    async fn drive<O: Operation>(
+        self,
+        open: impl Future<Output = Result<O, ShownError>>,
+    ) -> Result<Self::Output, ShownError>;
+}
+
+impl Driver for Continuation {
+    type Output = u8;
+
+    async fn drive<O: Operation>(
+        self,
+        open: impl Future<Output = Result<O, ShownError>>,
+    ) -> Result<u8, ShownError> {
+        let mut operation = unless_stopped(open).await?;
+        match self {
+            Self::Resume => command::resume(&mut operation).await,
+            Self::RollBack { yes } => command::roll_back(&mut operation, yes).await,
+        }
+    }
+}
+
+impl Unfinished<'_> {
+    /// Resumes the run or rolls it back, and returns the exit code.
+    pub async fn proceed(
+        self,
+        environment: Environment,
+        how: Continuation,
+    ) -> Result<u8, ShownError> {
+        self.reopen(environment, how, how).await
+    }
+
+    pub(crate) async fn reopen<D: Driver>(
+        self,
+        mut environment: Environment,
+        how: Continuation,
+        driver: D,
+    ) -> Result<D::Output, ShownError> {
+        let Self {
+            name,
+            run,
+            destroyed,
+        } = self;
+        if !destroyed.is_empty() && run.is_none_or(|run| run.operation != Kind::Recover) {
+            return Err(ShownError::usage(
+                "`--destroyed` only applies to a recovery",
+            ));
+        }
+        if how != Continuation::Resume {
+            // A rollback reads nothing from that directory, which may be gone.
+            environment.options.aside_dir = None;
+        }
+        match run.map(|run| (run.operation, run)) {
+            None | Some((Kind::Node, _)) => {
+                driver
+                    .drive(Replacement::reopen(environment, name, how))
+                    .await
+            }
+            Some((Kind::Recover, run)) => {
+                driver
+                    .drive(Recovery::reopen(environment, run, destroyed))
+                    .await
+            }
+        }
+    }
+}

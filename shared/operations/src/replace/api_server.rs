@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks that the API server is ready after its etcd has changed.
+
+use std::time::Duration;
+
+use cluster::access::kubernetes_selection;
+use cluster::kubernetes::{KubeTarget, is_ready};
+
+use base::retry::Retry;
+use base::stop_flag::StopFlag;
+use engine::Cluster;
+
+/// How long the API server may take to reconnect.
+const SECONDS: u32 = 20;
+
+/// Polls `/readyz` if a kubeconfig is in use, and returns a sentence, as an error if the server is not
+/// ready. A server that did not respond before the run is asked only once.
+pub(super) async fn readiness(
+    cluster: &Cluster,
+    stop: &StopFlag,
+) -> Option<Result<String, String>> {
+    let server = cluster.api_server()?;
+    let target = match KubeTarget::load(&kubernetes_selection(cluster.settings())).await {
+        Ok(target) => target,
+        Err(error) => return Some(Err(error.to_string())),
+    };
+    let mut retry = Retry::for_seconds(if cluster.has_api_server() { SECONDS } else { 0 });
+    loop {
+        let Err(error) = is_ready(&target).await else {
+            return Some(Ok(format!("the API server {server} is ready")));
+        };
+        if stop.is_set() || !error.is_passing() || !retry.again() {
+            return Some(Err(describe(&server, &error.to_string())));
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// The response has a line for each check. Only the failed ones are quoted.
+fn describe(server: &str, said: &str) -> String {
+    let failed: Vec<&str> = said
+        .lines()
+        .filter_map(|line| Some(line.split_once("[-]")?.1.trim()))
+        .collect();
+    if failed.is_empty() {
+        return said.lines().next().unwrap_or_default().to_owned();
+    }
+    format!(
+        "the API server {server} is not ready: {}",
+        failed.join(", ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::describe;
+
+    #[test]
+    fn the_checks_that_failed_are_named_and_the_others_are_not() {
+        let said = "the API server https://a answered its readiness with 500 : [+]ping ok\n\
+                    [-]etcd failed: reason withheld\n[+]log ok\nreadyz check failed";
+        assert_eq!(
+            describe("https://a", said),
+            "the API server https://a is not ready: etcd failed: reason withheld"
+        );
+        assert_eq!(describe("https://a", "no\nway"), "no");
+    }
+}

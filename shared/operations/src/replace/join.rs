@@ -1,0 +1,402 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps that bring the new member into the cluster.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::retry::Retry;
+use base::shell::quote;
+use diagnosis::model::MemberId;
+use diagnosis::view::followed_leader;
+use engine::journal::Event;
+use engine::{Failure, Options, Step, StepId, StepText};
+use indicatif::ProgressBar;
+use node::NodeStep;
+use node::view::RuntimeState;
+
+use super::Replacement;
+use super::state::{ProcessState, ReplacementState};
+use crate::steps::{OnCluster as _, OnMember as _};
+
+/// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.
+const ADD_SECONDS: u32 = 20;
+
+pub struct Add;
+
+#[async_trait(?Send)]
+impl Step<Replacement> for Add {
+    fn id(&self) -> StepId {
+        StepId::Add
+    }
+
+    fn is_done(&self, Replacement { state, .. }: &Replacement) -> bool {
+        state.node.joins_itself || (state.entry().is_some() && state.id_to_remove().is_none())
+    }
+
+    fn describe(&self, replacement: &Replacement) -> StepText {
+        let (state, learner) = (&replacement.state, replacement.candidate().adds_learner());
+        let (name, urls) = (&state.target.name, state.target.peer_urls.join(","));
+        let (role, flag) = if learner {
+            ("learner", "--learner ")
+        } else {
+            ("voter", "")
+        };
+        let add = format!(
+            "member add {} {flag}--peer-urls={}",
+            quote(name),
+            quote(&urls)
+        );
+        StepText::new(
+            format!("Add {name} at {urls} as a {role}, with a new id."),
+            [state.etcdctl(&add)],
+        )
+    }
+
+    async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
+        let (learner, target) = (
+            replacement.candidate().adds_learner(),
+            &replacement.state.target,
+        );
+        let mut retry = Retry::for_seconds(ADD_SECONDS);
+        loop {
+            replacement.context.may_change().await?;
+            let urls = target.peer_urls.clone();
+            let response = async {
+                Ok(replacement
+                    .context
+                    .survivor()
+                    .await?
+                    .member_add(urls, learner)
+                    .await?)
+            }
+            .await;
+            // The response can be lost, so only the member list decides whether the member was added.
+            let error = match replacement.context.current_list().await {
+                Ok(list) => match list.iter().find(|entry| target.is_at(&entry.peer_urls)) {
+                    Some(entry) => {
+                        replacement.context.write(Event::Added {
+                            id: entry.id,
+                            learner,
+                        })?;
+                        return replacement.observe(false).await;
+                    }
+                    None => response.err().unwrap_or_else(|| {
+                        ShownError::failed(
+                            "the new member is not in the member list after it was added",
+                        )
+                    }),
+                },
+                Err(error) => error,
+            };
+            if !retry.again() {
+                return Err(error.into());
+            }
+            replacement.context.pause().await?;
+        }
+    }
+}
+
+pub struct Recreate;
+
+#[async_trait(?Send)]
+impl Step<Replacement> for Recreate {
+    fn id(&self) -> StepId {
+        StepId::Recreate
+    }
+
+    fn is_done(
+        &self,
+        Replacement {
+            state, definition, ..
+        }: &Replacement,
+    ) -> bool {
+        let runs = matches!(
+            state.node.runtime,
+            RuntimeState::Running | RuntimeState::CrashLooping
+        );
+        let policy = definition.as_ref().map(|saved| &saved.restart_policy);
+        let has_its_policy = policy.is_none_or(|policy| *policy == state.node.restart_policy);
+        state.starts_as_it_should() && runs && has_its_policy
+    }
+
+    fn describe(&self, replacement: &Replacement) -> StepText {
+        let (view, new, stamp) = (
+            &replacement.state.node,
+            &replacement.new_start(),
+            &replacement.context.run().stamp,
+        );
+        let commands = replacement.node.commands(NodeStep::Recreate { new, stamp });
+        if let Some(effect) = &view.words.recreate {
+            return StepText::new(effect, commands);
+        }
+        if replacement.state.definition_is_new() {
+            return StepText::new(
+                format!(
+                    "Start {}. Its configuration is already correct.",
+                    view.place
+                ),
+                [],
+            );
+        }
+        let removed: String = new
+            .removed
+            .iter()
+            .map(|flag| format!(", without --{flag}"))
+            .collect();
+        let action = match &view.settings.config_file {
+            Some(file) => format!("Edit \"{file}\" and start"),
+            None => "Re-create and start".to_owned(),
+        };
+        let effect = format!(
+            "{action} {} with --initial-cluster-state=existing and --initial-cluster={}{removed}. \
+             The old configuration is kept.",
+            view.place, new.initial_cluster
+        );
+        StepText::new(effect, commands)
+    }
+
+    async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
+        let definition = replacement.definition().ok_or_else(|| {
+            Failure::failed("cannot start the member because its configuration was not saved")
+        })?;
+        replacement.context.may_change().await?;
+        replacement
+            .node
+            .write_start(&replacement.new_start(), &replacement.context.run().stamp)
+            .await?;
+        replacement.context.may_change().await?;
+        replacement.node.start(definition).await?;
+        replacement.observe_again(false).await
+    }
+}
+
+/// A kubelet starts a new manifest's pod within seconds.
+const NOT_STARTED: Duration = Duration::from_secs(45);
+
+/// After this time, the absence of a leader is no longer explained by an election.
+const ELECTION: u32 = 30;
+
+pub struct Wait;
+
+#[async_trait(?Send)]
+impl Step<Replacement> for Wait {
+    fn id(&self) -> StepId {
+        StepId::Wait
+    }
+
+    fn is_done(&self, Replacement { state, .. }: &Replacement) -> bool {
+        let entry = state.entry();
+        state.id_to_remove().is_none()
+            && entry.is_some_and(|entry| entry.is_started() && !entry.is_learner)
+            && state
+                .target_health()
+                .is_some_and(|health| health.is_healthy())
+    }
+
+    fn describe(&self, replacement: &Replacement) -> StepText {
+        let state = &replacement.state;
+        let mut commands = Vec::new();
+        let mut effect = "Wait until the new member has started and received the data.".to_owned();
+        if replacement.candidate().adds_learner() {
+            effect.push_str(" Then promote it to a voting member.");
+            // If the target is the leader now, another member will be by then.
+            let mut heirs = state.survivors().into_iter();
+            let leader = heirs.find(|peer| Some(peer.id()) == state.leader());
+            let leader = leader.or_else(|| state.most_advanced());
+            let leader = leader.map(|peer| peer.id());
+            commands.push(state.commands().etcdctl(leader, "member promote NEW_ID"));
+        }
+        StepText { effect, commands }
+    }
+
+    async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
+        let progress = replacement
+            .context
+            .progress("waiting for the new member", None);
+        wait(replacement, &progress).await
+    }
+}
+
+async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(), Failure> {
+    let begun = Instant::now();
+    let mut not_promoted = None;
+    let mut is_told = false;
+    let mut election = Retry::for_seconds(ELECTION);
+    loop {
+        replacement.observe(false).await?;
+        if Wait.is_done(replacement) {
+            return Ok(());
+        }
+        let awaited = awaited(&replacement.state);
+        let is_current = replacement.state.observation.has_current_list();
+        match replacement.state.entry().cloned() {
+            // Waiting does not fix wrong data. The next step reports it.
+            Some(entry)
+                if entry.is_started() && replacement.state.view().has_wrong_data(entry.id) =>
+            {
+                return Ok(());
+            }
+            // The leader rejects the promotion until the learner has caught up.
+            Some(entry) if entry.is_started() && entry.is_learner => {
+                match promote(replacement, entry.id).await {
+                    Ok(()) => continue,
+                    Err(Failure::Failed(error)) => not_promoted = Some(error),
+                    Err(other) => return Err(other),
+                }
+            }
+            // The server has yet to add itself, or tries again after its leader dropped the learner.
+            None if replacement.state.node.joins_itself => stop_if_separate(replacement).await?,
+            None if is_current => {
+                return Err(Failure::failed(
+                    "the new member is no longer in the member list",
+                ));
+            }
+            // The member has not started yet, or the list is unconfirmed during an election.
+            _ => {}
+        }
+        if may_have_quorum(&replacement.state) {
+            election = Retry::for_seconds(ELECTION);
+        } else if !election.again() {
+            return Err(replacement.context.no_survivor().into());
+        }
+        if begun.elapsed() > replacement.context.options.wait() {
+            return Err(too_long(
+                &replacement.state,
+                &replacement.context.options,
+                &awaited,
+                not_promoted,
+            ));
+        }
+        // The member may still start, but the user should know why the wait is long.
+        let view = &replacement.state.node;
+        let words = view
+            .last_words
+            .as_deref()
+            .map(node::log_message)
+            .unwrap_or_default();
+        // A new pod can inherit the restart count of the old one before it has logged anything.
+        let has_crashed = !words.is_empty() || begun.elapsed() > NOT_STARTED;
+        if view.runtime == RuntimeState::CrashLooping && has_crashed && !is_told {
+            let text = format!(
+                "{awaited}; {} is {}: {words}",
+                view.place, view.runtime_text
+            );
+            replacement.context.warn(&text);
+            is_told = true;
+        }
+        let advice = &view.words.not_started;
+        if view.runtime == RuntimeState::Stopped
+            && !is_told
+            && !advice.is_empty()
+            && begun.elapsed() > NOT_STARTED
+        {
+            let text = format!("{} does not start: {advice}", view.place);
+            replacement.context.warn(&text);
+            is_told = true;
+        }
+        progress.set_message(awaited);
+        replacement.context.pause().await?;
+    }
+}
+
+/// Only the leader can promote a learner when authentication is enabled.
+async fn promote(replacement: &Replacement, id: MemberId) -> Result<(), Failure> {
+    replacement.context.may_change().await?;
+    let (survivors, leader) = (replacement.state.survivors(), replacement.state.leader());
+    let client = match survivors.iter().find(|member| Some(member.id()) == leader) {
+        Some(leader) => {
+            replacement
+                .context
+                .cluster
+                .client(leader.endpoint())
+                .await?
+        }
+        None => replacement.context.survivor().await?,
+    };
+    Ok(client.member_promote(id).await.map(drop)?)
+}
+
+/// Stops a server that created its own cluster instead of joining, before clients write to it.
+async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
+    if replacement.state.process_state() != ProcessState::RunningForeign {
+        return Ok(());
+    }
+    replacement.context.may_change().await?;
+    replacement.node.stop().await?;
+    let error = ShownError::failed(format!(
+        "{} created a separate cluster and was stopped",
+        replacement.state.node.place
+    ));
+    Err(error
+        .hinted("Check its `server` setting before you resume.")
+        .into())
+}
+
+/// Whether the cluster has a quorum, or will have one when the new voter starts.
+fn may_have_quorum(state: &ReplacementState) -> bool {
+    let awaits_vote = state
+        .entry()
+        .is_some_and(|e| !e.is_started() && !e.is_learner);
+    awaits_vote || !state.survivors().is_empty() || followed_leader(&state.observation).is_some()
+}
+
+/// What the new member has yet to do.
+pub(crate) fn awaited(state: &ReplacementState) -> String {
+    let Some(entry) = state.entry() else {
+        return match state.node.joins_itself {
+            true => "waiting for the server to add itself".to_owned(),
+            false => "waiting for a leader".to_owned(),
+        };
+    };
+    if !entry.is_started() {
+        return "waiting for the new member to start".to_owned();
+    }
+    let status_of = |id: Option<_>| state.view().member(id?)?.seen.status.value().cloned();
+    let Some(ours) = status_of(Some(entry.id)) else {
+        // A member serves clients once its name is published. If that entry arrives inside the leader's
+        // snapshot, it publishes again after 5 s plus twice the election timeout (publishV3 in etcd).
+        return "waiting for the new member to serve clients, which may take half a minute after it has \
+                received the data"
+            .to_owned();
+    };
+    let theirs = state.most_advanced().map(|peer| peer.id());
+    let theirs = status_of(theirs).unwrap_or_default();
+    format!(
+        "receiving data: revision {} of {}, {} of {} MB",
+        ours.header.revision,
+        theirs.header.revision,
+        ours.db_size_bytes / 1_000_000,
+        theirs.db_size_bytes / 1_000_000
+    )
+}
+
+fn too_long(
+    state: &ReplacementState,
+    options: &Options,
+    awaited: &str,
+    not_promoted: Option<Box<ShownError>>,
+) -> Failure {
+    let mut error = ShownError::failed(format!(
+        "the new member is not in sync after {} s: {awaited}",
+        options.wait().as_secs()
+    ));
+    if let Some(why) = not_promoted {
+        error = error.caused_by(why.message());
+    }
+    if state.node.runtime != RuntimeState::Running {
+        error = error.caused_by(format!(
+            "{} is {}",
+            state.node.place, state.node.runtime_text
+        ));
+    }
+    if let Some(words) = &state.node.last_words {
+        error = error.caused_by(node::log_message(words));
+    }
+    let advice = &state.node.words.not_started;
+    if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
+        error = error.hinted(advice);
+    }
+    Failure::Failed(Box::new(error))
+}

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `node`: replaces one member with a new one on the same node.
+
+mod api_server;
+mod join;
+mod open;
+mod operation;
+pub mod refusals;
+mod report;
+mod rollback;
+pub mod start;
+pub mod state;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+pub(crate) use open::Joiner;
+pub use operation::Replacement;

@@ -1,0 +1,426 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the member, its node and its unfinished run, and observes them. Nothing is changed.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use base::shell::quote;
+use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
+use diagnosis::view::{ClusterView, Target};
+use engine::journal::{Event, Journal, Outcome, Run, definition_in, is_in_use, load_all};
+use engine::target::{self, Located};
+use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
+use jiff::Timestamp;
+use node::view::LockHolder;
+use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, Opened, RunRecord};
+use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
+
+use super::Replacement;
+use super::state::{ReplacementState, UnfinishedRun};
+use crate::Continuation;
+
+/// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
+const HASH_ATTEMPTS: u32 = 3;
+
+/// A run that another machine has finished is only closed here after this time.
+const IDLE_SECONDS: i64 = 3600;
+
+/// A stopped member without data, which is to join a recovered cluster.
+pub(crate) struct Joiner {
+    pub target: Target,
+    pub node: Rc<dyn MemberManager>,
+    pub definition: MemberDefinition,
+}
+
+impl Replacement {
+    /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
+    pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
+        let replacement = Self::find(environment.clone(), name, false).await?;
+        let run = replacement.context.run();
+        if !is_finished_elsewhere(&run, &replacement.state) {
+            return Ok(replacement);
+        }
+        let outcome = Outcome::Overtaken;
+        Journal::open(&environment.options.runs, &run.run)?.write(Event::Finished { outcome })?;
+        Self::find(environment, name, false).await
+    }
+
+    /// Opens the unfinished run called `name`, which may have been started on another machine.
+    pub(crate) async fn reopen(
+        environment: Environment,
+        name: &str,
+        how: Continuation,
+    ) -> Result<Self, ShownError> {
+        let replacement = Self::find(environment, name, true).await?;
+        let Self { context, state, .. } = &replacement;
+        if state.earlier.is_none() {
+            return Err(
+                ShownError::usage(format!("no replacement of \"{name}\" is unfinished"))
+                    .hinted("start one with `kubectl etcd-replace node NAME`"),
+            );
+        }
+        let recorded = state
+            .node
+            .record
+            .as_ref()
+            .and_then(|record| record.aside_dir.clone());
+        match recorded.or(context.run().aside_dir) {
+            Some(path) if how == Continuation::Resume && context.options.aside_dir.is_none() => {
+                let message = format!("this replacement was started with `--aside-dir {path}`");
+                Err(ShownError::usage(message)
+                    .hinted("pass the same flag again, because the old data is being moved there"))
+            }
+            _ => Ok(replacement),
+        }
+    }
+
+    /// Opens a replacement that runs as a step of `parent`, with its journal in `options.runs`.
+    pub(crate) async fn rejoin(
+        parent: &Context,
+        (cluster, observation): (Cluster, Observation),
+        options: Options,
+        joiner: Joiner,
+    ) -> Result<Self, ShownError> {
+        let outer = parent.run();
+        let mut run = load_all(&options.runs)?.pop().unwrap_or_else(|| Run {
+            run: outer.run,
+            stamp: outer.stamp,
+            ..Run::new(Kind::Node, &joiner.target.name)
+        });
+        run.snapshot = outer.snapshot;
+        let node = joiner.node;
+        let mut state =
+            ReplacementState::read(&cluster, &*node, observation, joiner.target).await?;
+        state.continue_run(&run);
+        let context = parent.nested(cluster, options, run);
+        Ok(Self {
+            is_rejoin: true,
+            ..Self::new(context, node, state, Some(joiner.definition))
+        })
+    }
+
+    pub(super) fn new(
+        mut context: Context,
+        node: Rc<dyn MemberManager>,
+        state: ReplacementState,
+        definition: Option<MemberDefinition>,
+    ) -> Self {
+        context.node = Some(Rc::clone(&node));
+        context.set_peers(&state.observation, &state.target);
+        let run = context.run_mut();
+        run.place = node.place();
+        if run.begun_at.is_none() {
+            run.member.clone_from(&state.target.name);
+            run.cluster = state
+                .observation
+                .cluster_id
+                .map(|id| id.to_string())
+                .unwrap_or_default();
+            run.old_id = state.id_to_remove().filter(|_| state.earlier.is_none());
+        }
+        let others = state.others();
+        Self {
+            others: others
+                .iter()
+                .map(|m| (m.id(), m.label().to_owned()))
+                .collect(),
+            opened: stamp(Timestamp::now()),
+            is_rejoin: false,
+            api_server: None,
+            context,
+            node,
+            state,
+            definition,
+        }
+    }
+
+    /// With `takes_over`, `name` may also be a run id, or a member whose run began on another machine.
+    async fn find(
+        mut environment: Environment,
+        name: &str,
+        takes_over: bool,
+    ) -> Result<Self, ShownError> {
+        let mut runs = load_all(&environment.options.runs)?;
+        runs.retain(|run| run.operation == Kind::Node && run.is_unfinished());
+        let same_name = || runs.iter().filter(|run| run.is_called(name));
+        same_name().for_each(|run| environment.reach_node_of(run));
+        let (cluster, mut options) = (environment.cluster(), environment.options);
+        let begun = same_name().find(|_| takes_over);
+        let hint = |observation: &Observation| {
+            // Both the entry and the container can be gone, if somebody has pruned the engine.
+            let is_here = |run: &&Run| is_of(&run.cluster, observation.cluster_id);
+            let run = begun.filter(|_| observation.has_current_list());
+            rescue_hint(run.filter(is_here)?, false)
+        };
+        let (observation, named, mut located) = target::locate(&cluster, name, begun, hint).await?;
+        let cluster_id = ClusterView::new(&observation).answering_cluster();
+        if let Some(begun) = begun {
+            check_same_cluster(&begun.member, &begun.cluster, cluster_id)?;
+        }
+        let unfinished =
+            begun.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
+        if let Some(run) = unfinished {
+            if located.target.name.is_empty() {
+                located.target.name.clone_from(&run.member);
+            }
+            // The old data may be partly moved already.
+            if !takes_over && options.aside_dir.is_none() {
+                options.aside_dir.clone_from(&run.aside_dir);
+            }
+        }
+        let mut run = unfinished
+            .cloned()
+            .unwrap_or_else(|| Run::new(Kind::Node, name));
+        let mut node =
+            open_node(&cluster, &observation, &located, &named, &run, &mut options).await?;
+        let mut state =
+            ReplacementState::read(&cluster, &*node, observation, located.target).await?;
+        if unfinished.is_some() {
+            state.continue_run(&run);
+        } else if let Some(record) = state.node.record.as_ref().filter(|_| takes_over) {
+            check_same_cluster(&record.member, &record.cluster, cluster_id)?;
+            run = from_record(record, name);
+            node.work_for(&run.run);
+            state.continue_run(&run);
+        }
+        settle(&cluster, &mut state).await?;
+        let definition = match state.earlier {
+            Some(_) => update_run(&mut run, &state)?,
+            None => None,
+        };
+        let context = Context::new(cluster, options, environment.printer, run);
+        Ok(Self::new(context, node.into(), state, definition))
+    }
+}
+
+async fn open_node(
+    cluster: &Cluster,
+    observation: &Observation,
+    located: &Located,
+    named: &str,
+    run: &Run,
+    options: &mut Options,
+) -> Result<Box<dyn MemberManager>, ShownError> {
+    // A command that only reads must not take over the helpers of a process that is still running.
+    let helper_run = match is_in_use(&options.runs, &run.run)? {
+        true => Run::new(Kind::Node, named).run,
+        false => run.run.clone(),
+    };
+    let aside_dir = options.aside_dir.clone();
+    let request = NodeRequest {
+        settings: cluster.settings(),
+        observation,
+        target: &located.target,
+        named,
+        process: located.process.as_ref(),
+        aside_dir: aside_dir.as_deref(),
+        run: &helper_run,
+    };
+    match cluster.open_node(&request, options).await? {
+        Opened::Ready(mut node) => {
+            options.remember_node(&request);
+            node.work_for(&run.run);
+            Ok(node)
+        }
+        Opened::Refused(mut refusal) => {
+            let is_listed = observation
+                .listed()
+                .any(|(entry, _)| Some(entry.id) == run.old_id);
+            if refusal.id == RefusalId::ProcessAbsent
+                && let Some(hint) = rescue_hint(run, is_listed)
+            {
+                refusal.remedy = format!("{hint}. Otherwise: {}", refusal.remedy);
+            }
+            Err(refusal.to_error())
+        }
+    }
+}
+
+/// Repeats the parts of the first observation that a busy cluster can spoil.
+async fn settle(cluster: &Cluster, state: &mut ReplacementState) -> Result<(), ShownError> {
+    if state.hangs_in_a_handshake() {
+        // A busy machine responds late, and a frozen one does not respond at all.
+        state.observation = cluster.observe_slowly().await?;
+    }
+    for _ in 1..HASH_ATTEMPTS {
+        if state.listing().should_compare_again() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            state.observation = cluster.observe_members(true).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Corrects what the journal says about an unfinished run, and returns the saved definition.
+fn update_run(
+    run: &mut Run,
+    state: &ReplacementState,
+) -> Result<Option<MemberDefinition>, ShownError> {
+    if was_continued_elsewhere(run, state.node.lock.as_ref()) {
+        run.furthest = Some(StepId::Verify);
+    }
+    // Until something is removed, a newer snapshot is a better one.
+    let can_be_renewed = state.id_to_remove().is_some()
+        || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
+    run.snapshot
+        .take_if(|path| can_be_renewed || !path.is_file());
+    // If the step was interrupted before it was recorded, the record on the node may be missing.
+    let stored = match run.restart_policy {
+        Some(_) => definition_in(&run.folder)?,
+        None => None,
+    };
+    Ok(stored.or_else(|| saved_on_node(state.node.record.as_ref(), &run.run, run.old_id)))
+}
+
+/// Whether a run in `cluster` can belong to the cluster that answers.
+fn is_of(cluster: &str, answering: Option<ClusterId>) -> bool {
+    answering.is_none_or(|answering| answering.to_string() == cluster)
+}
+
+fn check_same_cluster(
+    member: &str,
+    cluster: &str,
+    answering: Option<ClusterId>,
+) -> Result<(), ShownError> {
+    match answering {
+        Some(answering) if !is_of(cluster, Some(answering)) => Err(ShownError::usage(format!(
+            "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
+        ))
+        .hinted("pass the access flags with which the replacement was started")
+        .hinted(format!(
+            "if that cluster no longer exists, for example after a restore, move \"{LOCK_FILE}\" and \"{RECORD_FILE}\" out of the member's data directory, and start again with `kubectl etcd-replace node {}`",
+            quote(member)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// How to re-create a process that disappeared during a run, from the definition in the journal.
+fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
+    run.last_at?;
+    definition_in(&run.folder).ok()??;
+    let script = if is_listed {
+        RESCUE_BEFORE
+    } else {
+        RESCUE_AFTER
+    };
+    Some(format!(
+        "its settings are kept: run \"{}\" on its node to re-create it, then resume",
+        run.folder.join(script).display()
+    ))
+}
+
+/// Whether a voter has taken the old member's place, and the run's files are gone from the node.
+fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
+    let idle = run
+        .last_at
+        .map(|last| Timestamp::now().duration_since(last).as_secs());
+    let is_voter = state
+        .entry()
+        .is_some_and(|entry| entry.is_started() && !entry.is_learner);
+    let (node, unreadable) = (&state.node, [RefusalId::HelperFailed, RefusalId::NoHelper]);
+    let is_read = node
+        .obstacles
+        .iter()
+        .all(|o| !unreadable.contains(&o.refusal));
+    let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
+    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_ours() && is_read && is_clean
+}
+
+/// The definition in the node's record. After a run has started again with its own new member, the
+/// record describes the previous member until the new one is saved.
+fn saved_on_node(
+    record: Option<&RunRecord>,
+    run: &str,
+    old_id: Option<MemberId>,
+) -> Option<MemberDefinition> {
+    let record = record.filter(|record| record.run == run && record.old_id == old_id)?;
+    Some(record.saved.clone())
+}
+
+/// Whether the run's lock file was written by a process that the local journal does not know.
+fn was_continued_elsewhere(run: &Run, lock: Option<&LockHolder>) -> bool {
+    lock.is_some_and(|lock| lock.run == run.run && !run.tokens.contains(&lock.token))
+}
+
+/// A run that was started on another machine, where it may have reached any step.
+fn from_record(record: &RunRecord, named: &str) -> Run {
+    Run {
+        run: record.run.clone(),
+        member: record.member.clone(),
+        named: named.to_owned(),
+        cluster: record.cluster.clone(),
+        old_id: record.old_id,
+        stamp: record.stamp.clone(),
+        who: record.who.clone(),
+        begun_at: Some(record.since.parse().unwrap_or_else(|_| Timestamp::now())),
+        furthest: Some(StepId::Verify),
+        ..Run::default()
+    }
+}
+
+impl ReplacementState {
+    async fn read(
+        cluster: &Cluster,
+        node: &dyn MemberManager,
+        observation: Observation,
+        mut target: Target,
+    ) -> Result<Self, ShownError> {
+        let view = node.observe().await?;
+        target::complete(&mut target, &view.settings);
+        Ok(Self {
+            foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
+            observation,
+            target,
+            node: view,
+            ca: cluster.ca(),
+            earlier: None,
+        })
+    }
+
+    fn continue_run(&mut self, run: &Run) {
+        self.earlier = Some(UnfinishedRun::of(run));
+        self.foreign_lock.take_if(|holder| holder.run == run.run);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_definition_of_the_previous_member_is_not_used_for_its_successor() {
+        let record = RunRecord {
+            run: "r".to_owned(),
+            old_id: Some(MemberId(0xa1)),
+            ..RunRecord::default()
+        };
+        let of = |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
+        assert_eq!(of("r", 0xa1), Some(record.saved.clone()));
+        assert_eq!(of("r", 0xa9), None);
+        assert_eq!(of("another", 0xa1), None);
+    }
+
+    /// Otherwise a rollback could start the old process after the other machine has moved its data.
+    #[test]
+    fn a_run_that_another_machine_continued_may_have_reached_any_step() {
+        let run = Run {
+            run: "r".to_owned(),
+            tokens: vec!["ours".to_owned()],
+            ..Run::default()
+        };
+        let lock = |run: &str, token: &str| LockHolder {
+            run: run.to_owned(),
+            token: token.to_owned(),
+            ..LockHolder::default()
+        };
+        assert!(was_continued_elsewhere(&run, Some(&lock("r", "theirs"))));
+        assert!(!was_continued_elsewhere(&run, Some(&lock("r", "ours"))));
+        assert!(!was_continued_elsewhere(&run, Some(&lock("x", "theirs"))));
+        assert!(!was_continued_elsewhere(&run, None));
+        let taken_over = from_record(&RunRecord::default(), "n2");
+        assert_eq!(taken_over.furthest, Some(StepId::Verify));
+    }
+}

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a replacement, and its state between them.
+
+use std::rc::Rc;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{MemberId, Refusal};
+use diagnosis::view::MemberView;
+use engine::journal::{Event, Outcome};
+use engine::{Context, Failure, Operation, Report, StepId, Steps, Summary};
+use jiff::Timestamp;
+use node::view::NodeView;
+use node::{MemberDefinition, MemberManager, NewStart, RunRecord};
+
+use super::join::{Add, Recreate, Wait};
+use super::refusals;
+use super::state::{ReplacementState, UnfinishedRun};
+use super::verify::Verify;
+use crate::steps::{
+    Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
+};
+
+pub struct Replacement {
+    pub context: Context,
+    pub node: Rc<dyn MemberManager>,
+    pub state: ReplacementState,
+    pub(super) definition: Option<MemberDefinition>,
+    /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
+    pub(super) is_rejoin: bool,
+    /// When this process began, for the name of its snapshot.
+    pub(super) opened: String,
+    /// The other members when this process began.
+    pub(super) others: Vec<(MemberId, String)>,
+    /// What the API server reports at the end. It is an error if the server is not ready.
+    pub(super) api_server: Option<Result<String, String>>,
+}
+
+#[async_trait(?Send)]
+impl Operation for Replacement {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        self.describe()
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        let node = || Rc::clone(&self.node);
+        let stop = Stop { node: node() };
+        vec![
+            Box::new(Observe {
+                effect: self.describe_checks(),
+            }),
+            Box::new(Lock {
+                data_dir: Some(self.state.node.data.data_dir.clone()),
+            }),
+            Box::new(MoveLeader {
+                from: self.state.id_to_remove(),
+            }),
+            Box::new(Snapshot {
+                stamp: self.opened.clone(),
+            }),
+            Box::new(Save { node: node() }),
+            Box::new(stop.clone()),
+            Box::new(RemoveMembers { after: Some(stop) }),
+            Box::new(SetAside {
+                node: node(),
+                stamp: self.context.run().stamp,
+            }),
+            Box::new(Add),
+            Box::new(Recreate),
+            Box::new(Wait),
+            Box::new(Verify),
+        ]
+    }
+
+    /// Copies a definition that was read from the node's record into the journal.
+    fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
+        let run = self.context.run();
+        let is_stored = run.restart_policy.is_some() || self.is_rejoin;
+        if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
+            self.context.journal()?.keep_definition(definition)?;
+            if run.last_at.is_some() {
+                self.context.write(Event::saved(definition))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn can_roll_back(&self) -> bool {
+        self.context.run().furthest <= Some(StepId::Remove)
+    }
+
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        self.undo().await
+    }
+
+    async fn undo_refused(&mut self) -> Result<bool, Failure> {
+        self.restore_if_listed().await
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        Ok(self.describe_result())
+    }
+}
+
+#[async_trait(?Send)]
+impl OnCluster for Replacement {
+    fn candidate(&self) -> Candidate<'_> {
+        self.state.candidate(&self.context.options)
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        refusals::check(&self.state, &self.context.options)
+    }
+
+    async fn observe(&mut self, hashes: bool) -> Result<(), Failure> {
+        let (observation, view) =
+            futures_util::join!(self.context.observe(hashes), self.node.observe());
+        (self.state.observation, self.state.node) = (observation?, view?);
+        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        Ok(())
+    }
+
+    /// If the member that this run added is broken too, the run starts again with that member.
+    fn after_first_check(&mut self) -> Result<(), Failure> {
+        let Some(old_id) = self.broken_successor() else {
+            return Ok(());
+        };
+        self.context.warn(&format!(
+            "the new member {old_id} cannot continue with its data, so it is replaced as well"
+        ));
+        let stamp = engine::stamp(Timestamp::now());
+        self.context.journal()?.keep_earlier_definition(&stamp)?;
+        self.context.write(Event::BegunAgain { old_id, stamp })?;
+        self.definition = None;
+        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        Ok(())
+    }
+}
+
+impl OnMember for Replacement {
+    fn view(&self) -> &NodeView {
+        &self.state.node
+    }
+
+    fn removals(&self) -> Vec<MemberId> {
+        let candidate = self.candidate();
+        let others = candidate.also_removed().map(MemberView::id);
+        candidate.removes.into_iter().chain(others).collect()
+    }
+
+    fn definition(&self) -> Option<&MemberDefinition> {
+        self.definition.as_ref()
+    }
+
+    fn set_definition(&mut self, definition: MemberDefinition) {
+        self.definition = Some(definition);
+    }
+
+    fn new_start(&self) -> NewStart {
+        NewStart {
+            initial_cluster: self.state.initial_cluster(&self.context.options),
+            removed: self.state.node.forbidden.clone(),
+        }
+    }
+
+    fn record(&self, definition: &MemberDefinition) -> Option<RunRecord> {
+        let run = self.context.run();
+        Some(RunRecord {
+            run: run.run,
+            who: run.who,
+            since: self.context.holder.since.clone(),
+            member: self.state.target.name.clone(),
+            cluster: run.cluster,
+            old_id: run.old_id,
+            stamp: run.stamp,
+            aside_dir: self.context.options.aside_dir.clone(),
+            saved: definition.clone(),
+        })
+    }
+
+    fn runs_successor(&self) -> bool {
+        self.state.starts_as_it_should()
+    }
+
+    fn has_successor_data(&self) -> bool {
+        self.state.old_data_has_left()
+    }
+}
+
+impl Replacement {
+    /// The member that this run added, if that one must be replaced too.
+    pub(super) fn broken_successor(&self) -> Option<MemberId> {
+        let old_id = self.context.run().old_id;
+        self.state.id_to_remove().filter(|id| Some(*id) != old_id)
+    }
+}

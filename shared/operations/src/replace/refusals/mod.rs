@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The cluster's blockers, and the refusals that need facts from the target's node.
+
+mod certificate;
+mod node;
+mod target;
+
+pub use diagnosis::model::{Refusal, RefusalId};
+
+use crate::replace::state::ReplacementState;
+use engine::Options;
+
+/// All refusals that apply, with the overridden ones marked.
+pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
+    let candidate = state.candidate(options);
+    let mut found: Vec<_> = [
+        target::check(state, &candidate),
+        node::another_run(state, options),
+        node::version(state, &candidate),
+        node::unsupported_flags(state),
+        node::no_room(state),
+        certificate::check(state),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    // If both find the same fault, the node has the more specific message.
+    let obstacles = &state.node.obstacles;
+    let is_obstacle = |blocker: &Refusal| obstacles.iter().any(|o| o.refusal == blocker.id);
+    found.extend(candidate.blockers().into_iter().filter(|b| !is_obstacle(b)));
+    found.sort_by_key(|refusal| refusal.id);
+    found.dedup_by_key(|refusal| refusal.id);
+    for obstacle in obstacles {
+        // Some obstacles concern only one step, and no longer matter once it is done.
+        let is_past = match obstacle.refusal {
+            RefusalId::AsideDir | RefusalId::DataNotCopyable => state.old_data_has_left(),
+            RefusalId::HeldByAService => state.starts_as_it_should(),
+            _ => false,
+        };
+        if !is_past {
+            found.push(Refusal::new(
+                obstacle.refusal,
+                &obstacle.sentence,
+                &obstacle.remedy,
+            ));
+        }
+    }
+    for refusal in &mut found {
+        if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
+            refusal.commands.push(state.node.words.unfreeze.clone());
+        }
+        refusal.overridden = refusal.override_flag.is_some() && options.overrides(refusal.id);
+    }
+    found
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether the node can run the new member: its lock, its etcd version and its disk space.
+
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
+
+use crate::replace::state::{ProcessState, ReplacementState};
+use engine::Options;
+use node::LOCK_FILE;
+use node::view::RuntimeState;
+
+const MB: u64 = 1_000_000;
+/// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
+const WAL_BYTES: u64 = 2 * 64 * MB;
+
+pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+    let (node, ours) = (&state.node, state.earlier.as_ref().map(|run| &run.run));
+    let mut holders = state.foreign_lock.iter().chain(&node.lock);
+    let mut refusal = holders.find(|holder| Some(&holder.run) != ours)?.refusal();
+    // Taking over needs the record, which is written before anything is stopped.
+    if state.foreign_lock.is_none()
+        && node.record.is_none()
+        && !matches!(node.runtime, RuntimeState::Stopped | RuntimeState::Absent)
+        && let Some(path) = node.data.paths_on_node.first()
+        && let Some((directory, _)) = path.rsplit_once('/')
+    {
+        refusal.remedy += &format!(
+            " If that machine is gone, delete \"{directory}/{LOCK_FILE}\" on the node and start \
+             again. That run has not stopped anything."
+        );
+    }
+    Some(refusal.with([options.command("status")]))
+}
+
+pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
+    let place = &state.node.place;
+    let Some(own) = state.node.etcd_version else {
+        // A resumed run checked it at its start, and the pod may be gone since.
+        let is_needed = state.earlier.is_none() && state.process_state() != ProcessState::Absent;
+        let sentence = format!("cannot run `etcd --version` for {place}");
+        let remedy = "Check that its etcd version matches the cluster's.";
+        return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));
+    };
+    let cluster = candidate.versions().min()?;
+    let mut sentence = format!("{place} has etcd {own}, but the cluster runs {cluster}");
+    let id = if own.minor_pair() < cluster.minor_pair() {
+        RefusalId::ImageTooOld
+    } else if own.skips_a_minor_from(cluster) {
+        RefusalId::ImageTooNew
+    } else {
+        let minimum = minimum_before_upgrade_to(own).filter(|minimum| cluster < *minimum)?;
+        sentence += &format!(" and needs at least {minimum} for that upgrade");
+        RefusalId::ImageTooNew
+    };
+    let remedy = format!(
+        "Change it to the cluster's version first: `{}`",
+        state.node.words.change_image
+    );
+    Some(Refusal::new(id, sentence, remedy))
+}
+
+pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
+    let (node, version) = (&state.node, state.node.etcd_version?);
+    let flags: Vec<_> = node
+        .settings
+        .on_command_line
+        .iter()
+        .filter(|flag| !node.forbidden.contains(flag))
+        .filter(|flag| flag_removed_in(flag).is_some_and(|removed| removed <= version))
+        .map(|flag| format!("--{flag}"))
+        .collect();
+    let sentence = format!("etcd {version} does not start with {}", flags.join(", "));
+    let remedy = format!(
+        "Remove these flags from {}. The member may then start with its existing data.",
+        node.place
+    );
+    (!flags.is_empty()).then(|| Refusal::new(RefusalId::UnsupportedFlags, sentence, remedy))
+}
+
+pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
+    let (data, has_left) = (&state.node.data, state.old_data_has_left());
+    let refusal = |directory: &str, free: u64, needed: u64| {
+        let (free, needed) = (free / MB, needed.div_ceil(MB));
+        let sentence = format!(
+            "\"{directory}\" of {} has room for {free} MB, but about {needed} MB are needed",
+            state.node.place
+        );
+        let remedy = match data.aside {
+            Some(_) => "Free up space on that disk.",
+            None => {
+                "Free up space on that disk, or move the old data to another disk with \
+                 `--aside-dir DIRECTORY`."
+            }
+        };
+        Some(Refusal::new(RefusalId::NoRoom, sentence, remedy))
+    };
+    let old_wal_makes_room = data.wal_present && data.aside.is_some();
+    if let Some(free) = data.wal_free_bytes
+        && free < WAL_BYTES
+        && !has_left
+        && !old_wal_makes_room
+    {
+        return refusal(data.wal_dir.as_deref().unwrap_or_default(), free, WAL_BYTES);
+    }
+    // A resumed run may be in the middle of moving the old data away.
+    if data.in_container_layer
+        || data.total_bytes == 0
+        || (!data.member_present && state.earlier.is_some())
+    {
+        return None;
+    }
+    let status = state.most_advanced().and_then(|m| m.seen.status.value());
+    let database = status.map_or(0, |status| status.db_size_bytes.unsigned_abs());
+    // The database exists twice while it is received.
+    let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);
+    let gained = match &data.aside {
+        // What the new member has already received needs no more space.
+        _ if has_left => data.disk_bytes,
+        Some(aside) => aside.frees_bytes,
+        None => 0,
+    };
+    let room = data.free_bytes.saturating_add(gained);
+    refusal(&data.data_dir, room, needed).filter(|_| room < needed)
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether the process on the node is the target's. Other etcd clusters can run on the same nodes.
+
+use cluster::etcd::Endpoint;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
+
+use crate::replace::state::{ProcessState, ReplacementState};
+
+pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (node, target) = (&state.node, &state.target);
+    if state.process_state() == ProcessState::Absent {
+        // A healthy member runs somewhere else and must not be removed.
+        let member = candidate.member().filter(|m| !m.health.is_healthy());
+        let removal = member.and_then(|m| candidate.removal(m.listed()?.id));
+        let sentence = format!(
+            "the node of {} has no etcd {}",
+            target.name, node.words.process
+        );
+        let remedy = format!(
+            "If it is permanently gone, remove the member and join the node again ({}).",
+            node.words.missing
+        );
+        return Some(Refusal::new(RefusalId::ProcessAbsent, sentence, remedy).with(removal));
+    }
+    if target.name.is_empty() || target.peer_urls.is_empty() {
+        let sentence = format!(
+            "{} must have both `--name` and `--initial-advertise-peer-urls`",
+            node.place
+        );
+        let remedy = "Set them in its flags, environment or configuration file.";
+        return Some(Refusal::new(RefusalId::UnknownSettings, sentence, remedy));
+    }
+    let (why, remedy) = match other_cluster(state, &candidate.view) {
+        Some(why) => (
+            why,
+            "If it belongs to another cluster on the same nodes, select that cluster with \
+             `--endpoints`. If it belonged to this one, add a current member to its \
+             `--initial-cluster`.",
+        ),
+        None => (
+            other_member(state, candidate)?,
+            "Check that you named the right node, and that nobody changed its etcd configuration.",
+        ),
+    };
+    let sentence = format!(
+        "{} is not member {} of this cluster: {why}",
+        node.place, target.name
+    );
+    Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy))
+}
+
+/// The evidence against a process that neither the list nor its data ties to this cluster.
+fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
+    let (node, cluster) = (&state.node, state.observation.cluster_id?);
+    let listed: Vec<_> = view
+        .listed()
+        .flat_map(|(e, _)| e.peer_urls.clone())
+        .collect();
+    // A run that has locked the node passed this check before it moved the data.
+    let lock = node.lock.as_ref().zip(state.earlier.as_ref());
+    if lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
+        || state.target.is_at(&listed)
+        || node.data.identity.is_some_and(|id| id.cluster == cluster)
+    {
+        return None;
+    }
+    match view.initial_peers(&node.settings) {
+        InitialPeers::Listed => return None,
+        InitialPeers::Unlisted(url) => {
+            return Some(format!(
+                "its `--initial-cluster` names {url}, which is not listed"
+            ));
+        }
+        // A member that formed its own cluster names only itself. It must resemble the others.
+        InitialPeers::None => {}
+    }
+    let token = node
+        .settings
+        .get("initial-cluster-token")
+        .unwrap_or("etcd-cluster");
+    let processes = view.listed().filter_map(|(_, m)| m.seen.process.as_ref());
+    let tokens: Vec<_> = processes
+        .filter_map(|p| Some(bootstrap_ids(&p.config)?.token))
+        .collect();
+    if !tokens.is_empty() && tokens.iter().all(|other| other != token) {
+        return Some("its `--initial-cluster-token` differs from the other members'".to_owned());
+    }
+    let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
+    let mut own = state.target.peer_urls.iter();
+    let stray = own.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
+    Some(format!("no member uses the peer port of {stray}"))
+}
+
+fn other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<String> {
+    let urls = state.node.settings.urls("initial-advertise-peer-urls");
+    if !urls.is_empty() && !state.target.is_at(&urls) {
+        return Some(format!("it now advertises {}", urls.join(",")));
+    }
+    let identity = state.node.data.identity?;
+    if identity.cluster == state.observation.cluster_id? {
+        let other = candidate
+            .others()
+            .chain(candidate.also_removed())
+            .find(|m| m.id() == identity.member)?;
+        return Some(format!("its data belongs to member {}", other.label()));
+    }
+    // A cluster that the process bootstrapped by mistake can be set aside, unless it has other members.
+    let is_own = state.process_state() == ProcessState::RunningForeign
+        || state.node.own_bootstrap_cluster() == Some(identity.cluster);
+    let mut headers = state.observation.members.iter().filter_map(|m| m.header());
+    let has_others =
+        headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);
+    (!is_own || has_others).then(|| format!("its data belongs to cluster {}", identity.cluster))
+}

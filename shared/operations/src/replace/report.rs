@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What the plan and the report say about a replacement.
+
+use diagnosis::model::RefusalId;
+use diagnosis::view::{labels, tolerance};
+use engine::journal::Outcome;
+use engine::{Report, Summary};
+use serde_json::json;
+
+use super::Replacement;
+use super::start::start;
+use crate::steps::{OnCluster as _, OnMember as _};
+
+impl Replacement {
+    pub(super) fn describe(&self) -> Summary {
+        let (state, candidate, new) = (&self.state, self.candidate(), self.new_start());
+        let (view, name) = (&state.node, &state.target.name);
+        let (healthy, others) = (
+            candidate.survivors().count(),
+            candidate.other_voters().count(),
+        );
+        let now = candidate.view.quorum.tolerance;
+        // A voter counts towards the quorum before it has started.
+        let meanwhile = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
+        let after = tolerance(healthy + 1, others + 1);
+        let count = |tolerance: i64| match tolerance {
+            0.. => tolerance.to_string(),
+            _ => "no quorum".to_owned(),
+        };
+        let mut facts = vec![("process", format!("{}: {}", view.place, view.runtime_text))];
+        let message = view.last_words.as_deref().map(node::log_message);
+        facts.extend(message.map(|message| ("last log message", message)));
+        facts.push((
+            "failures tolerated",
+            format!(
+                "{} now, {} during the replacement, {} afterwards",
+                count(now),
+                count(meanwhile),
+                count(after)
+            ),
+        ));
+        let id = candidate
+            .removes
+            .map_or_else(String::new, |id| format!(" ({id})"));
+        let (entry, process) = (state.entry_state(), state.process_state());
+        Summary {
+            schema: "kubectl-etcd/replace-plan/v1",
+            cluster_id: state.observation.cluster_id,
+            title: format!(
+                "replace member \"{name}\"{id} of cluster {}",
+                self.context.run().cluster
+            ),
+            confirmation: name.clone(),
+            facts,
+            details: json!({
+                "target": state.target,
+                "old_id": candidate.removes,
+                "place": view.place,
+                "entry": entry,
+                "process": process,
+                "process_text": view.runtime_text,
+                "last_words": view.last_words,
+                "start": start(entry, process),
+                "initial_cluster": new.initial_cluster,
+                "removed_settings": new.removed,
+                "tolerance": { "now": now, "meanwhile": meanwhile, "after": after },
+            }),
+            notes: view.notes.clone(),
+            refusals: self.refusals(),
+            ..Summary::default()
+        }
+    }
+
+    /// The effect of the first step. A member whose settings are not visible may have a dangerous flag.
+    pub(super) fn describe_checks(&self) -> String {
+        let place = &self.state.node.place;
+        let effect = format!("Check every member and {place}. This changes nothing.");
+        let mut hidden = self.state.others();
+        // Once a configuration file was read, its content replaces the flag that names it.
+        hidden.retain(|member| {
+            let process = member.seen.process.as_ref();
+            process.is_none_or(|process| process.config.get("config-file").is_some())
+        });
+        match hidden.is_empty() {
+            true => effect,
+            false => format!(
+                "{effect} The configuration of {} is not visible: make sure that it does not \
+                 contain --force-new-cluster.",
+                labels(&hidden)
+            ),
+        }
+    }
+
+    pub(super) fn describe_result(&self) -> Report {
+        let (state, options, run) = (&self.state, &self.context.options, self.context.run());
+        let mut report = Report::new(
+            &self.context,
+            "kubectl-etcd/replace-report/v1",
+            Outcome::Replaced,
+        );
+        // These members are still unhealthy, or `--also-remove` has removed them.
+        let healthy = state.survivors();
+        let others = self.others.iter();
+        let broken = others.filter(|(id, _)| healthy.iter().all(|member| member.id() != *id));
+        let broken: Vec<_> = broken.map(|(_, label)| label.as_str()).collect();
+        report.subject = format!("member \"{}\"", state.target.name);
+        report.result = match broken.is_empty() {
+            true => "every member is healthy".to_owned(),
+            false => "the new member is healthy".to_owned(),
+        };
+        if !options.overrides(RefusalId::HashUnknown) {
+            report.result += " and holds the same data";
+        }
+        // RKE2 and k3s join under a new name.
+        let name = state
+            .entry()
+            .map_or(&state.target.name, |entry| &entry.name);
+        if *name != state.target.name {
+            report.facts.push(("new name", name.clone()));
+        }
+        if let Some((old, new)) = run.old_id.zip(state.entry()) {
+            report
+                .facts
+                .push(("id", format!("{}, before {old}", new.id)));
+        }
+        for (_, path) in &run.set_aside {
+            report
+                .facts
+                .push(("old data", format!("{path} in {}", state.node.place)));
+        }
+        match self.api_server.clone() {
+            Some(Ok(status)) => report.facts.push(("Kubernetes", status)),
+            Some(Err(status)) => report.warnings.push(status),
+            None => {}
+        }
+        report.next.push(format!(
+            "To delete the old data once you no longer need it:\n  {}",
+            options.cleanup_command(name)
+        ));
+        if !broken.is_empty() {
+            report.next.push(format!(
+                "Still to repair: {}. For the next step, run:\n  {}",
+                broken.join(", "),
+                options.health_command()
+            ));
+        }
+        report
+    }
+}

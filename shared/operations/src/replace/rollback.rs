@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Undoes a replacement, after a refusal or for `rollback`.
+
+use diagnosis::model::{Refusal, RefusalId};
+use engine::journal::Outcome;
+use engine::{Failure, StepId, refuse};
+
+use super::Replacement;
+use crate::steps::{OnCluster as _, remove_member};
+
+impl Replacement {
+    fn has_begun(&self, step: StepId) -> bool {
+        self.context.run().furthest >= Some(step)
+    }
+
+    /// Whether the old member is still listed or, if there was none to remove, its data is untouched.
+    fn can_restore(&self) -> bool {
+        let is_untouched = !self.has_begun(StepId::SetAside);
+        let Some(old) = self.context.run().old_id else {
+            return is_untouched;
+        };
+        // An unconfirmed list may be older than the removal. The old process would then start with
+        // an empty data directory.
+        let observation = &self.state.observation;
+        (observation.has_current_list() || is_untouched)
+            && observation.listed().any(|(entry, _)| entry.id == old)
+    }
+
+    async fn restore(&mut self) -> Result<(), Failure> {
+        self.context.check_lock_not_lost().await?;
+        let Some(definition) = &self.definition else {
+            return Ok(());
+        };
+        let is_healthy = self.state.target_health().is_some_and(|h| h.is_healthy());
+        match self.node.restore(definition).await {
+            // Somebody has re-created the member in the meantime.
+            Err(error) if is_healthy => {
+                let text = format!("the member is healthy and was left as it is: {error}");
+                self.context.warn(&text);
+                Ok(())
+            }
+            result => Ok(result?),
+        }
+    }
+
+    /// Returns whether the member is as it was before the run.
+    pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
+        if self.is_rejoin {
+            return Ok(false);
+        }
+        // The last observation may be older than the removal.
+        if let Err(failure) = self.observe(false).await
+            && self.has_begun(StepId::Remove)
+        {
+            return Err(failure);
+        }
+        if !self.can_restore() {
+            return Ok(false);
+        }
+        let lock = self.state.node.lock.as_ref();
+        if self.definition.is_some() || lock.is_some_and(|lock| lock.run == self.context.holder.run)
+        {
+            self.context.lock_for_rollback().await?;
+            self.restore().await?;
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
+        self.context.lock_for_rollback().await?;
+        self.observe_again(true).await?;
+        let name = self.state.target.name.clone();
+        if self.can_restore() {
+            self.restore().await?;
+            let sentence = format!("rolled back: \"{name}\" is as it was before");
+            return Ok((Outcome::RolledBack, sentence));
+        }
+        let outcome = self.withdraw().await?;
+        let sentence = match outcome {
+            Outcome::Overtaken => format!(
+                "nothing to roll back: a voter has already replaced the old \"{name}\"; the \
+                 replacement is closed"
+            ),
+            _ => format!(
+                "withdrawn: the new entry of \"{name}\" is removed, its process is stopped, and all \
+                 its data is kept; the old member was removed and cannot be restored"
+            ),
+        };
+        Ok((outcome, sentence))
+    }
+
+    /// The old member is gone, so only the new entry can be removed, and only while it has no vote.
+    async fn withdraw(&mut self) -> Result<Outcome, Failure> {
+        if !self.state.observation.has_current_list() {
+            let message = "cannot roll back, because no quorum confirmed the member list";
+            return Err(Failure::failed(message));
+        }
+        let entry = self.state.entry().cloned();
+        if entry.is_none() && !self.has_begun(StepId::Add) {
+            let sentence =
+                "the old member was already removed, and etcd never accepts its id again";
+            let refusal = Refusal::new(
+                RefusalId::TooLate,
+                sentence,
+                "Resume the replacement instead.",
+            );
+            return refuse(refusal.with([self.context.resume_command()]));
+        }
+        if let Some(voter) = entry.as_ref().filter(|e| e.is_started() && !e.is_learner) {
+            // The run is closed even so, because a new replacement checks every refusal.
+            if let Some(reason) = self.state.target_health().as_ref().and_then(|h| h.reason()) {
+                let name = base::shell::quote(&voter.name);
+                self.context.warn(&format!(
+                    "the new member {} is unhealthy: {reason}. If it does not recover, replace it:\n  {}",
+                    voter.id,
+                    self.context.options.command(&format!("node {name}"))
+                ));
+            }
+            return Ok(Outcome::Overtaken);
+        }
+        self.context.may_change().await?;
+        self.node.stop().await?;
+        // An interrupted rollback may have removed the entry already.
+        if let Some(entry) = entry {
+            remove_member(self, entry.id).await?;
+        }
+        Ok(Outcome::Withdrawn)
+    }
+}

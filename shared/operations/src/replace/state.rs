@@ -1,0 +1,318 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The observed state of a member that is being replaced, and what follows from it.
+
+use std::sync::Arc;
+
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{
+    self, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind,
+    RefusalId,
+};
+use diagnosis::rules::Commands;
+pub use diagnosis::view::Target;
+use diagnosis::view::{ClusterView, MemberView, Responder};
+use rustls::client::danger::ServerCertVerifier;
+use serde::{Deserialize, Serialize};
+
+use engine::Options;
+use engine::journal::Run;
+use node::fatal_line;
+use node::view::{LockHolder, NodeView, RuntimeState};
+
+/// The cluster, the target's node and the unfinished run at one moment.
+#[derive(Clone, Debug)]
+pub struct ReplacementState {
+    /// Verifies a certificate against the CA that is used for the members.
+    pub ca: Option<Arc<dyn ServerCertVerifier>>,
+    pub observation: Observation,
+    pub target: Target,
+    pub node: NodeView,
+    /// The other run that holds the lock in etcd.
+    pub foreign_lock: Option<LockHolder>,
+    /// `None` until the run has begun.
+    pub earlier: Option<UnfinishedRun>,
+}
+
+/// What the journal of an unfinished run adds to the observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnfinishedRun {
+    pub run: String,
+    /// The entry that the run was started to remove.
+    pub old_id: Option<MemberId>,
+}
+
+impl UnfinishedRun {
+    pub(super) fn of(run: &Run) -> Self {
+        Self {
+            run: run.run.clone(),
+            old_id: run.old_id,
+        }
+    }
+}
+
+/// The state of the target's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProcessState {
+    /// It runs and responds as the listed member of this cluster.
+    RunningAsMember,
+    /// It runs and responds as a member of another cluster, which it has usually created itself.
+    RunningForeign,
+    /// The runtime reports it as running, but it does not respond.
+    RunningSilent,
+    CrashLooping,
+    Stopped,
+    /// There is no process, nor one that an earlier run set aside.
+    Absent,
+}
+
+/// The state of the target's entry in the member list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EntryState {
+    ListedStarted,
+    /// Listed at the target's peer URL, never started.
+    ListedUnstarted,
+    NotListed,
+}
+
+impl ReplacementState {
+    pub(crate) fn view(&self) -> ClusterView<'_> {
+        ClusterView::new(&self.observation)
+    }
+
+    /// The target among the other members, without regard to its node or the options.
+    pub(crate) fn listing(&self) -> Candidate<'_> {
+        Candidate::new(self.view(), self.target.clone())
+    }
+
+    /// The same with what the node, the journal and the options add.
+    pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
+        let is_unlisted = self.node.data.identity.is_some_and(|identity| {
+            // A member that was wiped and started alone usually gets another cluster id.
+            let is_new_here = self.earlier.is_none() && self.entry().is_none();
+            (Some(identity.cluster) == self.observation.cluster_id || is_new_here)
+                && self.view().member(identity.member).is_none()
+                && self.earlier.as_ref().and_then(|run| run.old_id) != Some(identity.member)
+        });
+        Candidate {
+            process: match self.process_state() {
+                _ if self.node.runtime == RuntimeState::Paused => model::ProcessState::Paused,
+                ProcessState::CrashLooping => model::ProcessState::Restarting,
+                ProcessState::Stopped | ProcessState::Absent => model::ProcessState::Exited,
+                _ => model::ProcessState::Running,
+            },
+            removes: self.id_to_remove(),
+            is_new_member: self.entry_is_ours(),
+            is_resumed: self.earlier.is_some(),
+            has_unlisted_data: is_unlisted,
+            also_remove: options.choices.also_remove.clone(),
+            no_learner: options.choices.no_learner,
+            unsafe_learner: options.overrides(RefusalId::VoterBesideOne),
+            ..self.listing()
+        }
+    }
+
+    pub fn entry(&self) -> Option<&ListedMember> {
+        self.listing().entry()
+    }
+
+    pub(crate) fn entry_state(&self) -> EntryState {
+        match self.entry() {
+            None => EntryState::NotListed,
+            Some(entry) if entry.is_started() => EntryState::ListedStarted,
+            Some(_) => EntryState::ListedUnstarted,
+        }
+    }
+
+    pub(crate) fn target_seen(&self) -> Option<&MemberObservation> {
+        Some(self.listing().member()?.seen)
+    }
+
+    /// The runtime's report takes precedence over the response at the member's address.
+    pub fn process_state(&self) -> ProcessState {
+        match self.node.runtime {
+            RuntimeState::Absent if self.node.kept.is_some() => ProcessState::Stopped,
+            RuntimeState::Absent => ProcessState::Absent,
+            RuntimeState::Stopped => ProcessState::Stopped,
+            RuntimeState::CrashLooping => ProcessState::CrashLooping,
+            RuntimeState::Paused => ProcessState::RunningSilent,
+            // A single restart counts as a crash loop if the previous run ended with a fatal error.
+            RuntimeState::Running => match self.view().responder(&self.target) {
+                Responder::ThisCluster => ProcessState::RunningAsMember,
+                Responder::OtherCluster => ProcessState::RunningForeign,
+                Responder::Nobody if self.node.last_words.is_some() => ProcessState::CrashLooping,
+                Responder::Nobody => ProcessState::RunningSilent,
+            },
+        }
+    }
+
+    /// Whether the target accepts connections, but did not complete a TLS handshake in time.
+    pub(crate) fn hangs_in_a_handshake(&self) -> bool {
+        let seen = self.target_seen();
+        let error = seen.and_then(|seen| seen.linearizable_read.error());
+        self.node.runtime == RuntimeState::Running
+            && error.is_some_and(|error| error.kind == ProbeErrorKind::HandshakeTimeout)
+    }
+
+    /// Every listed member but the target.
+    pub fn others(&self) -> Vec<MemberView<'_>> {
+        self.listing().others().cloned().collect()
+    }
+
+    /// The healthy voters among them.
+    pub fn survivors(&self) -> Vec<MemberView<'_>> {
+        self.listing().survivors().cloned().collect()
+    }
+
+    /// The target's health, if it is listed.
+    pub fn target_health(&self) -> Option<MemberHealth> {
+        Some(self.view().member(self.entry()?.id)?.health.clone())
+    }
+
+    /// Whether the data on the node belongs to the entry that is listed now.
+    pub(crate) fn data_is_the_entrys(&self) -> bool {
+        match (self.entry(), self.node.data.identity) {
+            (Some(entry), Some(identity)) => {
+                identity.member == entry.id && Some(identity.cluster) == self.observation.cluster_id
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the data on the node is already the new member's.
+    pub(crate) fn old_data_has_left(&self) -> bool {
+        self.id_to_remove().is_none() && self.data_is_the_entrys()
+    }
+
+    /// The target's entry, unless that is already the new member and can continue.
+    pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
+        let entry = self.entry()?;
+        if !entry.is_started() || (self.entry_is_ours() && self.can_continue(entry)) {
+            return None;
+        }
+        Some(entry.id)
+    }
+
+    /// Whether a started member answers with the right data, or has the data that it started with.
+    ///
+    /// A member that restarts under the same id without its data forgets its vote and the entries that
+    /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
+    fn can_continue(&self, entry: &ListedMember) -> bool {
+        let view = self.view();
+        if view.member(entry.id).is_some_and(|member| member.is_own) {
+            return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
+        }
+        if self.node.data.in_container_layer {
+            // The log cannot be read there, but a new container can only have the new member's data.
+            return self.definition_is_new();
+        }
+        self.data_is_the_entrys() && !self.has_died()
+    }
+
+    /// Whether the process crash-loops, or has exhausted a restart policy such as `on-failure:5`.
+    fn has_died(&self) -> bool {
+        let last = self.node.last_words.as_deref();
+        match self.node.runtime {
+            RuntimeState::CrashLooping => true,
+            RuntimeState::Stopped => last.is_some_and(|last| fatal_line([last]).is_some()),
+            _ => false,
+        }
+    }
+
+    /// Whether the entry was added by this replacement: it is not the one that it set out to
+    /// remove.
+    pub(crate) fn entry_is_ours(&self) -> bool {
+        match (self.entry(), &self.earlier) {
+            (Some(entry), Some(earlier)) => {
+                earlier.old_id.is_some_and(|old| old != entry.id)
+                    || (earlier.old_id.is_none() && entry.is_started())
+            }
+            _ => false,
+        }
+    }
+
+    pub fn leader(&self) -> Option<MemberId> {
+        self.listing().leader()
+    }
+
+    pub fn most_advanced(&self) -> Option<MemberView<'_>> {
+        self.listing().most_advanced().cloned()
+    }
+
+    pub fn etcdctl(&self, arguments: &str) -> String {
+        self.listing().etcdctl(arguments)
+    }
+
+    /// Commands that reach the members as they were reached.
+    pub fn commands(&self) -> Commands<'_> {
+        Commands(&self.observation)
+    }
+
+    /// `--initial-cluster` for the new member: the members that stay, and the target.
+    pub fn initial_cluster(&self, options: &Options) -> String {
+        initial_cluster(&self.candidate(options))
+    }
+
+    /// Whether the process already has the new settings: `existing`, the current member list, and no
+    /// forbidden flag.
+    pub(crate) fn definition_is_new(&self) -> bool {
+        let parts = |text: &str| {
+            let mut parts: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
+            parts.sort();
+            parts
+        };
+        let settings = &self.node.settings;
+        self.node.has_current
+            && self.node.forbidden.is_empty()
+            && settings.get("initial-cluster-state") == Some("existing")
+            && (self.node.joins_itself
+                || settings
+                    .get("initial-cluster")
+                    .is_some_and(|list| parts(list) == parts(&initial_cluster(&self.listing()))))
+    }
+
+    /// Whether the new entry has been added, and the old data is gone.
+    pub(crate) fn is_joining(&self) -> bool {
+        (self.entry().is_some() || self.node.joins_itself)
+            && self.id_to_remove().is_none()
+            && (self.data_is_clear() || self.data_is_the_entrys())
+    }
+
+    /// Whether the process is, or will be at its next start, the member that the entry waits for.
+    pub(crate) fn starts_as_it_should(&self) -> bool {
+        let state = self.process_state();
+        self.is_joining()
+            && state != ProcessState::RunningForeign
+            && (self.definition_is_new()
+                || (self.data_is_the_entrys() && state == ProcessState::RunningAsMember))
+    }
+
+    /// Whether no data is in the new member's way.
+    pub(crate) fn data_is_clear(&self) -> bool {
+        let data = &self.node.data;
+        if data.in_container_layer {
+            // It stays with the old container; the new one begins empty.
+            return self.definition_is_new();
+        }
+        !data.member_present && !data.wal_present
+    }
+}
+
+fn initial_cluster(candidate: &Candidate<'_>) -> String {
+    let target = &candidate.target;
+    let own = candidate
+        .entry()
+        .map_or(&target.peer_urls, |e| &e.peer_urls);
+    let others = candidate.others().filter_map(MemberView::listed);
+    let mut members: Vec<_> = others
+        .map(|entry| (&entry.name, &entry.peer_urls))
+        .collect();
+    members.push((&target.name, own));
+    members.sort();
+    let pairs = members
+        .iter()
+        .flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}")));
+    pairs.collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Follows health's advice on simulated clusters. The simulation has its own model of raft's quorum
+//! and of etcd's reconfiguration check.
+
+use diagnosis::model::{
+    ClusterId, ListSource, ListedMember, Observation, Probe, ProbeErrorKind, ProcessState,
+};
+use diagnosis::rules::assess;
+use diagnosis::testing::{self as build, answered};
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::fixtures::{incident, options};
+use crate::replace::refusals;
+use engine::target;
+use Fault::{
+    Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
+    Unreachable, Unstarted,
+};
+use Role::{Learner, Removed, Voter};
+use node::view::RuntimeState;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Healthy,
+    Diverged,
+    Corrupt,
+    Foreign,
+    Stopped,
+    Paused,
+    Unreachable,
+    Unstarted,
+    PortTaken,
+    ReadOnly,
+    /// Its data is damaged, and its node has another address.
+    CorruptAndMoved,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Role {
+    Voter,
+    Learner,
+    Removed,
+}
+
+type Member = (Role, Fault);
+
+/// Each with whether it needs all voters connected to add a member.
+const VERSIONS: &[(&str, bool)] = &[
+    ("3.4.23", true),
+    ("3.5.0", true),
+    ("3.5.29", true),
+    ("3.5.30", false),
+    ("3.6.3", true),
+    ("3.6.10", true),
+    ("3.6.11", false),
+    ("3.7.1", false),
+];
+const PANIC: &str =
+    "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
+const PORT_TAKEN: &str = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
+const READ_ONLY: &str = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: read-only file system";
+
+/// The running voters and all voters.
+fn votes(members: &[Member]) -> (usize, usize) {
+    let voters = members.iter().filter(|m| m.0 == Voter);
+    let running = voters.clone().filter(|m| matches!(m.1, Healthy | Diverged));
+    (running.count(), voters.count())
+}
+
+fn has_quorum(members: &[Member]) -> bool {
+    let (running, all) = votes(members);
+    running * 2 > all
+}
+
+fn observe(members: &[Member], version: &str) -> Observation {
+    let entry = |(n, &(role, fault)): (usize, &Member)| {
+        let mut entry = build::listed(n);
+        entry.is_learner = role == Learner;
+        entry.name.retain(|_| fault != Unstarted);
+        (role != Removed).then_some(entry)
+    };
+    let list: Vec<ListedMember> = (1..).zip(members).filter_map(entry).collect();
+    let peers: Vec<_> = (1..=7)
+        .map(|n| format!("etcd-n{n}=https://10.0.0.{n}:2380"))
+        .collect();
+    let leader = members.iter().position(|m| *m == (Voter, Healthy));
+    let mut observation = build::cluster(members.len());
+    for (n, member @ &(role, fault)) in (1..).zip(members) {
+        let seen = build::at(&mut observation, n);
+        seen.listed = entry((n, member));
+        seen.member_list = answered(list.clone());
+        let mut status = build::status(n);
+        status.version = version.to_owned();
+        status.leader = build::id(leader.unwrap_or(0) + 1);
+        match fault {
+            Foreign => {
+                status.header.cluster_id = ClusterId(n as u64);
+                seen.linearizable_read = answered(diagnosis::model::ReadProbe {
+                    header: status.header,
+                });
+                seen.serializable_read = seen.linearizable_read.clone();
+                seen.member_list = answered(vec![build::listed(n)]);
+            }
+            Diverged => {
+                if let Probe::Answered { value, .. } = &mut seen.hash_kv {
+                    value.hash = n as u32;
+                }
+            }
+            _ => {}
+        }
+        seen.status = answered(status);
+        let process = seen.process.as_mut().unwrap();
+        let url = build::listed(n).peer_urls.concat();
+        process.config.flags.extend([
+            ("initial-advertise-peer-urls".to_owned(), url),
+            (
+                "advertise-client-urls".to_owned(),
+                build::listed(n).client_urls.concat(),
+            ),
+            ("initial-cluster".to_owned(), peers.join(",")),
+        ]);
+        process.state = match fault {
+            Stopped | Unstarted => ProcessState::Exited,
+            Paused => ProcessState::Paused,
+            _ => ProcessState::Running,
+        };
+        match fault {
+            Corrupt => build::crash_loop(seen, &[PANIC]),
+            PortTaken => build::crash_loop(seen, &[PORT_TAKEN]),
+            ReadOnly => build::crash_loop(seen, &[READ_ONLY]),
+            CorruptAndMoved => {
+                build::crash_loop(seen, &[PANIC]);
+                build::silence(seen, ProbeErrorKind::NoRoute);
+            }
+            Stopped | Unstarted => build::silence(seen, ProbeErrorKind::Refused),
+            Paused => build::silence(seen, ProbeErrorKind::NoAnswer),
+            Unreachable => build::silence(seen, ProbeErrorKind::DialTimeout),
+            Healthy | Diverged if role == Removed || !has_quorum(members) => build::isolate(seen),
+            _ => {}
+        }
+    }
+    if !has_quorum(members) {
+        observation.list_source = ListSource::Cache;
+    }
+    observation
+}
+
+/// Runs one advised command.
+fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)) {
+    // Names, ids and addresses all end in the member's number.
+    let index = |word: &str| word[word.len() - 1..].parse::<usize>().unwrap() - 1;
+    let words: Vec<&str> = command.split(' ').collect();
+    let (before, had_quorum) = (members.to_vec(), has_quorum(members));
+    match words[..] {
+        ["docker", "-H", host, "start" | "unpause", _] => members[index(host)].1 = Healthy,
+        [.., "member", "remove", id] => members[index(id)].0 = Removed,
+        [.., "member", "promote", id] => members[index(id)].0 = Voter,
+        ["kubectl", "etcd-replace", "node", name, ..] => {
+            let (mut state, mut options, at) = (incident(), options(), index(name));
+            let also = words.windows(2).filter(|pair| pair[0] == "--also-remove");
+            options.choices.also_remove = also.map(|pair| pair[1].to_owned()).collect();
+            state.observation = observe(members, version);
+            let found = target::find(&state.observation, name, false).unwrap();
+            (state.target, state.node.settings) = (found.target, found.process.unwrap().config);
+            (state.node.etcd_version, state.node.data.identity) = (version.parse().ok(), None);
+            if members[at].1 != Corrupt {
+                state.node.runtime = RuntimeState::Running;
+            }
+            assert_eq!(refusals::check(&state, &options), [], "{command}");
+
+            members[at].1 = Stopped;
+            for gone in [at]
+                .into_iter()
+                .chain(options.choices.also_remove.iter().map(|name| index(name)))
+            {
+                assert!(matches!(before[gone].1, Corrupt | Foreign | Diverged));
+                assert!(has_quorum(members), "before a removal");
+                members[gone].0 = Removed;
+            }
+            let (running, all) = votes(members);
+            let is_accepted = running == all || (!needs_all && running * 2 > all + 1);
+            assert!(is_accepted, "etcd rejects the add");
+            if !state.candidate(&options).adds_learner() {
+                members[at].0 = Voter;
+            }
+            assert!(has_quorum(members), "after the add");
+            assert!(running == 1 || !members.contains(&(Voter, Diverged)));
+            members[at] = (Voter, Healthy);
+        }
+        _ => {}
+    }
+    assert!(!had_quorum || has_quorum(members), "{command}");
+}
+
+fn member() -> impl Strategy<Value = Member> {
+    let rare = select(&[Diverged, Foreign, Stopped, Paused, Unreachable, Unstarted][..]);
+    let incurable = select(&[PortTaken, ReadOnly, CorruptAndMoved][..]);
+    (
+        prop_oneof![12 => Just(Voter), 1 => Just(Learner), 1 => Just(Removed)],
+        prop_oneof![7 => Just(Healthy), 2 => Just(Corrupt), 2 => rare, 1 => incurable],
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 2000,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn advice_is_accepted_keeps_the_quorum_and_terminates(
+        mut members in prop::collection::vec(member(), 1..=7),
+        release in select(VERSIONS),
+    ) {
+        let must_heal = has_quorum(&members)
+            && !["3.5.0", "3.6.3"].contains(&release.0)
+            && members.iter().all(|m| matches!(m, (Voter, Healthy | Corrupt | Stopped | Paused)));
+        for round in 0.. {
+            prop_assert!(round <= 3 * members.len(), "the advice does not terminate");
+            // Every finding's commands must work. The first that changes something is followed.
+            let mut outcomes = Vec::new();
+            for finding in assess(observe(&members, release.0)).findings {
+                let mut next = members.clone();
+                for command in &finding.remedy.commands {
+                    run(command, &mut next, release);
+                }
+                outcomes.push(next);
+            }
+            match outcomes.into_iter().find(|next| *next != members) {
+                Some(next) => members = next,
+                None => break,
+            }
+        }
+        prop_assert!(!must_heal || members.iter().all(|m| *m == (Voter, Healthy)));
+    }
+}

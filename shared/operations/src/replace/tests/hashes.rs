@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
+
+use super::fixtures::{dead, header, healthy, options, state};
+
+use crate::replace::refusals;
+use crate::steps::is_temporary;
+use node::view::RuntimeState;
+
+fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
+    let hash = HashKv {
+        header: header(number),
+        revision: 100,
+        hash,
+        compact_revision,
+    };
+    MemberObservation {
+        hash_kv: Probe::answered(hash, Duration::ZERO),
+        ..healthy(number)
+    }
+}
+
+#[test]
+fn hashes_are_compared_within_each_compaction() {
+    use RefusalId::{HashUnequal, HashUnknown};
+    let mut silent = healthy(3);
+    silent.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
+    for (members, expected) in [
+        (vec![hashed(1, 5, 7), dead(2), hashed(3, 5, 7)], vec![]),
+        (
+            vec![hashed(1, 5, 7), dead(2), hashed(3, 6, 8)],
+            vec![HashUnknown],
+        ),
+        (
+            vec![hashed(1, 5, 7), hashed(3, 5, 8), hashed(4, 6, 9)],
+            vec![HashUnequal, HashUnknown],
+        ),
+        (vec![healthy(1), dead(2), silent.clone()], vec![HashUnknown]),
+        (vec![silent], vec![]),
+    ] {
+        let found = refusals::check(&state(members), &options());
+        assert_eq!(found.iter().map(|r| r.id).collect::<Vec<_>>(), expected);
+    }
+}
+
+/// A member whose data differs answers like a healthy one. While the survivors have compacted and it has
+/// not, nobody can tell, which is over in a moment.
+#[test]
+fn a_target_that_cannot_be_compared_just_now_is_looked_at_again() {
+    let passes = |target| {
+        let mut state = state(vec![hashed(1, 6, 7), target, hashed(3, 6, 7)]);
+        state.node.runtime = RuntimeState::Running;
+        let all = refusals::check(&state, &options());
+        let ids: Vec<_> = all.iter().map(|refusal| refusal.id).collect();
+        assert_eq!(ids, [RefusalId::TargetHealthy]);
+        is_temporary(&all[0], &state.listing())
+    };
+    assert!(passes(hashed(2, 5, 9)));
+    assert!(!passes(hashed(2, 6, 7)), "it is healthy, and stays so");
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The pure parts over worlds made by hand.
+
+mod advice;
+pub(super) mod fixtures;
+mod hashes;
+mod plans;
+mod refusals;
+mod start;
+mod target;
+mod two_clusters;
+mod verify;

@@ -1,0 +1,563 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use cluster::access::process_from_inspect;
+use diagnosis::model::{
+    Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
+    ProbeErrorKind, ProcessObservation, RefusalId, Version,
+};
+
+use super::fixtures::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
+use crate::replace::refusals::check;
+use crate::replace::state::{ReplacementState, UnfinishedRun};
+use crate::steps::is_temporary;
+use engine::Options;
+use node::RunRecord;
+use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
+
+fn ids(state: &ReplacementState) -> Vec<RefusalId> {
+    check(state, &options())
+        .into_iter()
+        .map(|refusal| refusal.id)
+        .collect()
+}
+
+fn with_hash(number: u64, hash: u32) -> MemberObservation {
+    let mut member = healthy(number);
+    member.hash_kv = Probe::answered(
+        HashKv {
+            header: header(number),
+            revision: 100,
+            hash,
+            compact_revision: 1,
+        },
+        Duration::ZERO,
+    );
+    member
+}
+
+#[test]
+fn the_incident_is_refused_by_nothing() {
+    assert_eq!(ids(&incident()), Vec::<RefusalId>::new());
+}
+
+#[test]
+fn each_state_is_refused_for_its_own_reason() {
+    let with = |change: &dyn Fn(&mut ReplacementState)| {
+        let mut state = incident();
+        change(&mut state);
+        ids(&state)
+    };
+    let cases: Vec<(RefusalId, Vec<RefusalId>)> = vec![
+        (
+            RefusalId::SingleMember,
+            ids(&{
+                let mut alone = state(vec![dead(2)]);
+                alone.observation.list_source = ListSource::Linearizable {
+                    member: "etcd-n2".to_owned(),
+                };
+                alone
+            }),
+        ),
+        (
+            RefusalId::QuorumLost,
+            ids(&state(vec![dead(1), dead(2), dead(3)])),
+        ),
+        (
+            RefusalId::ListNotCurrent,
+            with(&|w| {
+                w.observation.list_source = ListSource::Serializable {
+                    member: "etcd-n1".to_owned(),
+                }
+            }),
+        ),
+        (
+            RefusalId::QuorumWouldBeLost,
+            ids(&state(vec![healthy(1), dead(2), dead(3)])),
+        ),
+        (
+            RefusalId::UnstartedMember,
+            with(&|w| {
+                let mut stranger = dead(4);
+                stranger.listed = Some(ListedMember {
+                    name: String::new(),
+                    client_urls: Vec::new(),
+                    is_learner: true,
+                    ..listed(4)
+                });
+                w.observation.members.push(stranger);
+            }),
+        ),
+        (
+            RefusalId::AnotherLearner,
+            with(&|w| {
+                let mut learner = healthy(4);
+                if let Some(listed) = &mut learner.listed {
+                    listed.is_learner = true;
+                }
+                w.observation.members.push(learner);
+            }),
+        ),
+        (
+            RefusalId::DuplicateNames,
+            with(&|w| {
+                if let Some(listed) = &mut w.observation.members[2].listed {
+                    listed.name = "etcd-n1".to_owned();
+                }
+            }),
+        ),
+        (
+            RefusalId::Nospace,
+            with(&|w| {
+                let alarm = Alarm {
+                    member_id: id(1),
+                    kind: AlarmKind::NoSpace,
+                };
+                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+            }),
+        ),
+        (
+            RefusalId::CorruptSurvivor,
+            with(&|w| {
+                let alarm = Alarm {
+                    member_id: id(3),
+                    kind: AlarmKind::Corrupt,
+                };
+                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+            }),
+        ),
+        (
+            RefusalId::HashUnequal,
+            ids(&state(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
+        ),
+        (
+            RefusalId::HashUnknown,
+            with(&|w| w.observation.members[2].hash_kv = Probe::NotTried),
+        ),
+        (
+            RefusalId::ImageTooOld,
+            with(&|w| w.node.etcd_version = Some(Version::new(3, 3, 27))),
+        ),
+        (
+            RefusalId::ImageTooNew,
+            with(&|w| w.node.etcd_version = Some(Version::new(3, 6, 1))),
+        ),
+        (
+            RefusalId::ImageVersionUnknown,
+            with(&|w| w.node.etcd_version = None),
+        ),
+        (
+            RefusalId::NoRoom,
+            with(&|w| w.node.data.free_bytes = 1_000_000),
+        ),
+        (
+            RefusalId::AnotherReplace,
+            with(&|w| {
+                w.foreign_lock = Some(LockHolder {
+                    run: "theirs".to_owned(),
+                    ..LockHolder::default()
+                })
+            }),
+        ),
+        (
+            RefusalId::NotTheMember,
+            with(&|w| w.target.name = "etcd-n7".to_owned()),
+        ),
+        (
+            RefusalId::DataSymlink,
+            with(&|w| {
+                w.node.obstacles.push(Obstacle {
+                    refusal: RefusalId::DataSymlink,
+                    sentence: "it is a link".to_owned(),
+                    remedy: "mount the directory".to_owned(),
+                })
+            }),
+        ),
+        (
+            RefusalId::ProcessAbsent,
+            with(&|w| {
+                w.node.runtime = RuntimeState::Absent;
+                w.node.has_current = false;
+            }),
+        ),
+    ];
+    for (want, got) in cases {
+        assert!(got.contains(&want), "{want}: {got:?}");
+    }
+}
+
+/// A firewall between this machine and a follower that works is no reason to replace it.
+#[test]
+fn a_running_member_that_is_merely_out_of_reach_is_left_alone() {
+    let mut state = incident();
+    state.node.runtime = RuntimeState::Running;
+    let silent = |kind| Probe::failed(kind, "silent");
+    state.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
+    assert_eq!(ids(&state), [RefusalId::TargetHealthy]);
+    // One that takes connections and answers none of them hangs.
+    for kind in [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout] {
+        state.observation.members[1].linearizable_read = silent(kind);
+        assert_eq!(ids(&state), Vec::<RefusalId>::new(), "{kind:?}");
+    }
+}
+
+/// While one of two is stopped and still listed the other has no quorum, and the API server no etcd.
+#[test]
+fn one_of_two_cannot_be_stopped_while_the_cluster_works() {
+    let mut two = state(vec![healthy(1), healthy(2)]);
+    two.node.runtime = RuntimeState::Running;
+    let found = ids(&two);
+    assert!(found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
+    let three = state(vec![healthy(1), healthy(2), healthy(3)]);
+    let found = ids(&three);
+    assert!(!found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
+}
+
+/// The alarm of the member that was removed: the verification disarms it.
+#[test]
+fn an_alarm_of_a_member_that_is_gone_keeps_nobody_waiting() {
+    let mut removed = state(vec![healthy(1), healthy(3)]);
+    let alarm = Alarm {
+        member_id: id(2),
+        kind: AlarmKind::NoSpace,
+    };
+    removed.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+    let found = ids(&removed);
+    assert!(!found.contains(&RefusalId::Nospace), "{found:?}");
+}
+
+/// `on-failure:5` gives up: a new member that is broken, too, is then merely stopped.
+#[test]
+fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
+    let mut state = incident();
+    state.earlier = Some(UnfinishedRun {
+        run: "r".to_owned(),
+        old_id: Some(id(9)),
+    });
+    state.node.runtime = RuntimeState::Stopped;
+    assert_eq!(state.id_to_remove(), None, "it is to be started");
+    state.node.last_words = Some("panic: freepages: failed to get all reachable pages".to_owned());
+    assert_eq!(state.id_to_remove(), Some(id(2)));
+}
+
+#[test]
+fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
+    let mut state = incident();
+    state.node.data.wal_free_bytes = Some(100_000_000);
+    assert_eq!(ids(&state), [RefusalId::NoRoom]);
+    state.node.data.member_present = false;
+    assert_eq!(ids(&state), [RefusalId::NoRoom], "also without old data");
+    state.node.data.wal_free_bytes = Some(200_000_000);
+    assert_eq!(ids(&state), Vec::<RefusalId>::new());
+}
+
+/// The room that the old data leaves counts where it leaves; and a folder that it went to is no ground to
+/// keep the new member waiting.
+#[test]
+fn another_folder_for_the_old_data_makes_room() {
+    let mut full = incident();
+    full.node.data.free_bytes = 0;
+    assert_eq!(ids(&full), [RefusalId::NoRoom]);
+    full.node.data.aside = Some(AsideView {
+        folder: "/mnt/b".to_owned(),
+        takes_bytes: 300_000_000,
+        frees_bytes: 200_000_000,
+    });
+    assert_eq!(ids(&full), Vec::<RefusalId>::new());
+    full.node.obstacles.push(Obstacle {
+        refusal: RefusalId::AsideDir,
+        sentence: "it is not there".to_owned(),
+        remedy: "make it".to_owned(),
+    });
+    assert_eq!(ids(&full), [RefusalId::AsideDir]);
+
+    let mut unstarted = dead(2);
+    if let Some(listed) = &mut unstarted.listed {
+        listed.name = String::new();
+    }
+    full.observation.members[1] = unstarted;
+    assert!(full.data_is_the_entrys());
+    assert_eq!(ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
+    // What the new member has received has its room already.
+    full.node.data.free_bytes = 60_000_000;
+    assert_eq!(ids(&full), Vec::<RefusalId>::new());
+}
+
+fn flags(state: &mut ReplacementState, words: &[&str]) {
+    let name = ["etcd", "--name=etcd-n2"];
+    state.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
+}
+
+/// kubespray's etcd-events on the same nodes: healthy, while the target is etcd's. Its data was made by its own
+/// flags, as that of a member which was started wrongly.
+#[test]
+fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
+    let mut stranger = incident();
+    stranger.target.peer_urls = vec!["https://10.0.0.2:2382".to_owned()];
+    let events = "--initial-cluster=etcd-n2=https://10.0.0.2:2382,etcd-n1=https://10.0.0.1:2382";
+    flags(
+        &mut stranger,
+        &[
+            "--initial-advertise-peer-urls=https://10.0.0.2:2382",
+            events,
+        ],
+    );
+    stranger.node.data.identity = Some(WalIdentity {
+        member: id(2),
+        cluster: stranger.node.own_bootstrap_cluster().unwrap(),
+    });
+    // This cluster has one of its name, and then none.
+    let refusal = check(&stranger, &options()).remove(0);
+    assert!(
+        refusal.sentence.contains("`--initial-cluster` names"),
+        "{refusal:?}"
+    );
+    assert_eq!(refusal.id, RefusalId::NotTheMember);
+    stranger.observation.members.remove(1);
+    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
+    stranger.node.data.identity = None;
+    stranger.earlier = Some(UnfinishedRun {
+        run: "r".to_owned(),
+        old_id: Some(id(2)),
+    });
+    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
+    // A run that set its data aside had seen whose it was.
+    stranger.node.lock = Some(LockHolder {
+        run: "r".to_owned(),
+        ..LockHolder::default()
+    });
+    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
+    (stranger.node.lock, stranger.earlier) = (None, None);
+    // Its data is this cluster's: then its list is merely old.
+    stranger.node.data.identity = Some(WalIdentity {
+        member: id(2),
+        cluster: CLUSTER,
+    });
+    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
+}
+
+/// Removed by hand, wiped, and started as a cluster of its own: that is to be cured where all else speaks for it.
+#[test]
+fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
+    let lost = |url: &str, token: &str| {
+        let mut lost = state(vec![healthy(1), healthy(3)]);
+        let list = format!("--initial-cluster=etcd-n2={url}");
+        lost.target.peer_urls = vec![url.to_owned()];
+        let own = format!("--initial-advertise-peer-urls={url}");
+        let token = format!("--initial-cluster-token={token}");
+        flags(&mut lost, &[&own, &list, &token]);
+        lost.node.data.identity = None;
+        for member in &mut lost.observation.members {
+            let words = [
+                "etcd",
+                "--initial-cluster=a=b",
+                "--initial-cluster-token=k8s",
+            ];
+            member.process = Some(ProcessObservation {
+                config: EtcdConfig::from_command(words, []),
+                ..process_from_inspect(&serde_json::Value::Null, "here")
+            });
+        }
+        ids(&lost)
+    };
+    assert_eq!(
+        lost("https://10.0.0.2:2380", "k8s"),
+        Vec::<RefusalId>::new()
+    );
+    assert_eq!(
+        lost("https://10.0.0.2:2380", "events"),
+        [RefusalId::NotTheMember]
+    );
+    assert_eq!(
+        lost("https://10.0.0.2:2382", "k8s"),
+        [RefusalId::NotTheMember]
+    );
+}
+
+fn of_version(mut state: ReplacementState, version: &str) -> ReplacementState {
+    for member in &mut state.observation.members {
+        if let Some(mut status) = member.status.value().cloned() {
+            status.version = version.to_owned();
+            member.status = Probe::answered(status, Duration::ZERO);
+        }
+    }
+    state.node.etcd_version = version.parse().ok();
+    state
+}
+
+/// Two voters of which one never started are a cluster that stands still for good.
+#[test]
+fn a_second_voter_is_not_added_beside_a_single_one() {
+    // The dead one of two was removed by hand.
+    let alone = |version| of_version(state(vec![healthy(1)]), version);
+    for learners_are_safe in ["3.4.23", "3.5.30"] {
+        assert_eq!(ids(&alone(learners_are_safe)), Vec::<RefusalId>::new());
+    }
+    assert_eq!(ids(&alone("3.5.16")), [RefusalId::VoterBesideOne]);
+    let by_choice = Options {
+        choices: engine::Choices {
+            no_learner: true,
+            ..Default::default()
+        },
+        ..options()
+    };
+    let refusals = check(&alone("3.5.30"), &by_choice);
+    assert!(refusals[0].remedy.contains("--no-learner"), "{refusals:?}");
+    // Overridden it still is no voter that is added.
+    let overridden = Options {
+        choices: engine::Choices {
+            overridden: vec![RefusalId::VoterBesideOne],
+            ..Default::default()
+        },
+        ..options()
+    };
+    assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
+    assert!(alone("3.5.16").candidate(&overridden).adds_learner());
+    let three = of_version(incident(), "3.5.16");
+    assert_eq!(ids(&three), Vec::<RefusalId>::new());
+    assert!(!three.candidate(&overridden).adds_learner());
+}
+
+/// Three that follow one leader and answer too late are a slow cluster, and nothing to start over from.
+#[test]
+fn a_slow_cluster_is_not_called_one_without_quorum() {
+    let mut slow = state(vec![healthy(1), healthy(2), healthy(3)]);
+    for member in &mut slow.observation.members {
+        member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "too late");
+    }
+    let refusals = check(&slow, &options());
+    let refusal = refusals
+        .iter()
+        .find(|r| r.id == RefusalId::QuorumLost)
+        .unwrap();
+    assert!(refusal.sentence.contains("too slow"), "{refusal:?}");
+    assert!(refusal.steps.is_empty(), "{refusal:?}");
+}
+
+#[test]
+fn versions_and_flags_are_checked_against_the_release_table() {
+    use RefusalId::{Etcd350, ImageTooNew, UnsafeRemoval, UnsupportedFlags};
+    for (cluster, image, flag, expected) in [
+        ("3.5.0", "3.5.0", "", Some(Etcd350)),
+        ("3.5.1", "3.5.1", "--enable-v2", None),
+        ("3.5.31", "3.6.14", "", Some(ImageTooNew)),
+        ("3.5.32", "3.6.14", "--experimental-x", None),
+        ("3.6.10", "3.7.1", "", Some(ImageTooNew)),
+        ("3.6.11", "3.7.1", "", None),
+        ("3.6.3", "3.6.3", "", Some(UnsafeRemoval)),
+        ("3.6.4", "3.6.4", "--enable-v2", Some(UnsupportedFlags)),
+        ("3.7.1", "3.7.1", "--experimental-x", Some(UnsupportedFlags)),
+    ] {
+        let mut state = of_version(incident(), cluster);
+        state.node.etcd_version = image.parse().ok();
+        // As a variable, a removed setting causes only a warning.
+        state.node.settings = EtcdConfig::from_command([flag], ["ETCD_PROXY=off"]);
+        assert_eq!(ids(&state), Vec::from_iter(expected), "{cluster} {image}");
+    }
+    assert!(
+        !of_version(incident(), "3.6.3")
+            .candidate(&options())
+            .adds_learner()
+    );
+}
+
+#[test]
+fn also_remove_takes_only_a_member_that_is_known_to_be_down() {
+    let options = Options {
+        choices: engine::Choices {
+            also_remove: vec!["etcd-n5".to_owned()],
+            ..Default::default()
+        },
+        ..options()
+    };
+    let mut unreachable = dead(5);
+    unreachable.linearizable_read = Probe::failed(ProbeErrorKind::DialTimeout, "timeout");
+    for (fifth, is_removed) in [(dead(5), true), (healthy(5), false), (unreachable, false)] {
+        let state = state(vec![healthy(1), dead(2), healthy(3), healthy(4), fifth]);
+        assert_eq!(check(&state, &options).is_empty(), is_removed);
+        assert_eq!(state.initial_cluster(&options).contains("n5"), !is_removed);
+    }
+}
+
+#[test]
+fn a_healthy_target_is_refused_unless_its_data_differs_or_it_is_overridden() {
+    let mut healthy_state = state(vec![healthy(1), healthy(2), healthy(3)]);
+    healthy_state.node.runtime = RuntimeState::Running;
+    assert_eq!(ids(&healthy_state), [RefusalId::TargetHealthy]);
+
+    let mut diverged = state(vec![with_hash(1, 7), with_hash(2, 8), with_hash(3, 7)]);
+    diverged.node.runtime = RuntimeState::Running;
+    assert_eq!(ids(&diverged), Vec::<RefusalId>::new());
+
+    let mut options = options();
+    options.choices.overridden = vec![RefusalId::TargetHealthy];
+    let refusals = check(&healthy_state, &options);
+    assert!(refusals.iter().all(|refusal| refusal.overridden));
+}
+
+#[test]
+fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
+    let five = |version: &str| {
+        let state = state(vec![healthy(1), dead(2), healthy(3), healthy(4), dead(5)]);
+        check(&of_version(state, version), &options())
+    };
+    let old = five("3.4.23");
+    assert_eq!(old.len(), 1, "{old:?}");
+    assert_eq!(old[0].id, RefusalId::ChangeWouldBeRefused);
+    assert!(old[0].sentence.contains("etcd-n5"), "it is named: {old:?}");
+    assert_eq!(five("3.5.30"), []);
+}
+
+/// The target led and was stopped: for a moment a survivor may not confirm a read. All that is refused
+/// then passes with it, and the target must not be put back at once.
+#[test]
+fn all_that_a_survivors_silence_causes_may_pass() {
+    let state = state(vec![healthy(1), dead(2), dead(3)]);
+    let refusals = check(&state, &options());
+    assert!(refusals.len() > 1, "{refusals:?}");
+    for refusal in refusals {
+        assert!(is_temporary(&refusal, &state.listing()), "{refusal:?}");
+    }
+}
+
+/// Killed before anything was recorded, on a machine that is gone: nobody can resume it.
+#[test]
+fn the_lock_file_of_a_run_without_a_record_is_named_and_another_is_not() {
+    let mut state = incident();
+    state.node.lock = Some(LockHolder::default());
+    let remedy = |state: &ReplacementState| check(state, &options()).remove(0).remedy;
+    let file = "\"/var/lib/etcd/.kubectl-etcd-replace.lock\"";
+    assert!(remedy(&state).contains(file), "{}", remedy(&state));
+    state.node.record = Some(RunRecord::default());
+    assert!(!remedy(&state).contains(file), "{}", remedy(&state));
+}
+
+/// `resume` and the joins of a recovery still see the old member's log after its removal.
+#[test]
+fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
+    let mut state = incident();
+    let target = &mut state.observation.members[1];
+    target.process = Some(diagnosis::testing::process(2));
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
+    diagnosis::testing::crash_loop(target, &[line]);
+    assert_eq!(ids(&state), [RefusalId::WouldFail]);
+    state.observation.members[1].listed = None;
+    assert_eq!(ids(&state), [RefusalId::WouldFail], "removed by hand");
+    for old_id in [Some(id(2)), None] {
+        let run = "r".to_owned();
+        state.earlier = Some(UnfinishedRun { run, old_id });
+        assert_eq!(ids(&state), Vec::<RefusalId>::new());
+    }
+
+    // What the node shows is current, and it takes the place of what the log says.
+    state.earlier = None;
+    state.node.obstacles.push(Obstacle {
+        refusal: RefusalId::WouldFail,
+        sentence: "its key is missing".to_owned(),
+        remedy: "restore it".to_owned(),
+    });
+    let found = check(&state, &options());
+    let sentences: Vec<_> = found.iter().map(|refusal| &refusal.sentence).collect();
+    assert_eq!(sentences, ["its key is missing"]);
+}

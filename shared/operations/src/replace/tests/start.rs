@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::fixtures::{CLUSTER, dead, healthy, id, incident, listed, options, state};
+
+use crate::replace::start::{Start, start};
+use crate::replace::state::{EntryState, ProcessState};
+use engine::StepId;
+use node::view::{RuntimeState, WalIdentity};
+
+#[test]
+fn the_incident_starts_with_a_stop() {
+    let state = incident();
+    assert_eq!(state.entry_state(), EntryState::ListedStarted);
+    assert_eq!(state.process_state(), ProcessState::CrashLooping);
+    assert!(matches!(
+        start(state.entry_state(), state.process_state()),
+        Start::At {
+            step: StepId::Stop,
+            ..
+        }
+    ));
+}
+
+#[test]
+fn what_answers_decides_between_member_and_foreign() {
+    let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
+    state.node.runtime = RuntimeState::Running;
+    assert_eq!(state.process_state(), ProcessState::RunningAsMember);
+    if let Some(member) = state.observation.members.get_mut(1) {
+        let mut foreign = member.linearizable_read.value().cloned().unwrap();
+        foreign.header.cluster_id = diagnosis::model::ClusterId(0xbad);
+        member.linearizable_read =
+            diagnosis::model::Probe::answered(foreign, std::time::Duration::ZERO);
+    }
+    assert_eq!(state.process_state(), ProcessState::RunningForeign);
+    state.observation.members[1] = dead(2);
+    assert_eq!(state.process_state(), ProcessState::RunningSilent);
+}
+
+#[test]
+fn a_container_that_was_set_aside_counts_as_stopped() {
+    let mut state = incident();
+    state.node.runtime = RuntimeState::Absent;
+    state.node.has_current = false;
+    assert_eq!(state.process_state(), ProcessState::Absent);
+    state.node.kept = Some("etcd-before-20261122T101530Z".to_owned());
+    assert_eq!(state.process_state(), ProcessState::Stopped);
+}
+
+#[test]
+fn an_entry_without_a_name_at_its_peer_url_is_the_targets() {
+    let mut unstarted = dead(2);
+    unstarted.listed = Some(diagnosis::model::ListedMember {
+        id: id(9),
+        name: String::new(),
+        client_urls: Vec::new(),
+        ..listed(2)
+    });
+    let mut state = state(vec![healthy(1), unstarted, healthy(3)]);
+    assert_eq!(state.entry_state(), EntryState::ListedUnstarted);
+    assert_eq!(state.id_to_remove(), None, "the entry is used, not removed");
+    assert!(!state.data_is_the_entrys(), "the old data is in its way");
+    state.node.data.identity = Some(WalIdentity {
+        member: id(9),
+        cluster: CLUSTER,
+    });
+    assert!(state.data_is_the_entrys());
+    assert!(
+        state
+            .initial_cluster(&options())
+            .contains("etcd-n2=https://10.0.0.2:2380")
+    );
+}

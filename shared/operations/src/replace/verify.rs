@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::retry::Retry;
+use diagnosis::model::RefusalId;
+use engine::{Failure, Options, Step, StepId, StepText};
+
+use super::state::ReplacementState;
+use super::{Replacement, api_server};
+use crate::steps::{OnCluster as _, disarm_stale_alarms};
+
+/// The members may be electing a leader, or the new one may serve clients late.
+const SECONDS: u32 = 30;
+
+pub struct Verify;
+
+#[async_trait(?Send)]
+impl Step<Replacement> for Verify {
+    fn id(&self) -> StepId {
+        StepId::Verify
+    }
+
+    fn is_done(&self, _: &Replacement) -> bool {
+        false
+    }
+
+    fn describe(&self, Replacement { state, .. }: &Replacement) -> StepText {
+        StepText {
+            effect: "Check that the new member is healthy and that all running members have the \
+                     same leader and data. Disarm alarms of removed members and release the \
+                     locks."
+                .to_owned(),
+            commands: vec![
+                state.etcdctl("endpoint hashkv --cluster"),
+                state.etcdctl("alarm list"),
+            ],
+        }
+    }
+
+    async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
+        verify(replacement).await?;
+        for member in replacement.state.others() {
+            if let Some(reason) = member.health.reason() {
+                replacement.context.warn(&format!(
+                    "member {} is still unhealthy: {reason}",
+                    member.label()
+                ));
+            }
+        }
+        let _progress = replacement
+            .context
+            .progress("waiting for the node and its API server", None);
+        replacement.api_server = match replacement.node.wait_ready(&replacement.context.stop).await
+        {
+            None => {
+                api_server::readiness(&replacement.context.cluster, &replacement.context.stop).await
+            }
+            of_node => of_node,
+        };
+        Ok(())
+    }
+}
+
+async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
+    let progress = replacement.context.progress("checking the members", None);
+    let mut wrong = ShownError::failed("the alarms of removed members could not be disarmed");
+    let mut retry = Retry::for_seconds(SECONDS);
+    while retry.again() {
+        replacement.observe(true).await?;
+        if disarm_stale_alarms(replacement).await? {
+            // Only now are writes accepted again.
+            continue;
+        }
+        match fault(&replacement.state, &replacement.context.options) {
+            None => return Ok(()),
+            Some(fault) => wrong = fault,
+        }
+        progress.set_message(wrong.message().to_owned());
+        replacement.context.pause().await?;
+    }
+    Err(wrong.into())
+}
+
+/// What keeps this replacement from being complete. Another member that is down does not: it can be
+/// replaced only after this run has finished.
+pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
+    let fail = |message: String| Some(ShownError::failed(message));
+    let (view, name) = (state.view(), &state.target.name);
+    let Some(member) = view.member_of(&state.target).filter(|m| m.is_voter()) else {
+        return fail(format!("{name} is not a voting member yet"));
+    };
+    if let Some(reason) = member.health.reason() {
+        return fail(format!("member {name} is still unhealthy: {reason}"));
+    }
+    let leader = member.leader();
+    if leader.is_none() || state.survivors().iter().any(|m| m.leader() != leader) {
+        return fail("the members do not agree on a leader".to_owned());
+    }
+    let hashes = view.compare_hashes(|m| m.health.is_healthy());
+    if hashes.differs() {
+        return fail(format!(
+            "the members hold different data: {}",
+            hashes.describe()
+        ));
+    }
+    if state.survivors().is_empty() {
+        return fail("no other member is available to compare the data with".to_owned());
+    }
+    if let Some((member, why)) = hashes.missing.first()
+        && !options.overrides(RefusalId::HashUnknown)
+    {
+        return fail(format!(
+            "the data of {} could not be compared: {why}",
+            member.label()
+        ));
+    }
+    if view.own().all(|m| m.seen.alarms.value().is_none()) {
+        return fail("no member reports its alarms".to_owned());
+    }
+    let kind = view.alarms().first()?.kind;
+    let error = ShownError::failed(format!("etcd rejects writes because of a {kind} alarm"));
+    Some(error.hinted(format!(
+        "Resolve it as the health report describes, then resume:\n  {}",
+        options.health_command()
+    )))
+}

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Connects the engine to a [`World`], and interrupts it at a chosen point.
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use cli::output::Printer;
+use cluster::access::args::AccessArgs;
+use cluster::access::{self, Access, Arrival, Settings};
+use cluster::etcd::Endpoint;
+use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
+use engine::journal::JOURNAL;
+use engine::{Backend, Environment, Options};
+use node::{MemberManager, NodeRequest, Opened};
+use tokio::sync::Notify;
+
+use super::World;
+use super::node::SimulatedNode;
+
+#[derive(Clone)]
+pub struct Simulator(Arc<Shared>);
+
+struct Shared {
+    world: Mutex<World>,
+    runs: PathBuf,
+    journal_bytes: AtomicU64,
+    /// The points that have been passed, and the one at which the run is interrupted.
+    points: AtomicUsize,
+    interrupt_at: AtomicUsize,
+    interrupted: Notify,
+    resumed: Notify,
+}
+
+impl Simulator {
+    pub fn new(world: World, state_dir: &Path) -> Self {
+        Self(Arc::new(Shared {
+            world: Mutex::new(world),
+            runs: state_dir.join("runs"),
+            journal_bytes: AtomicU64::new(0),
+            points: AtomicUsize::new(0),
+            interrupt_at: AtomicUsize::new(usize::MAX),
+            interrupted: Notify::new(),
+            resumed: Notify::new(),
+        }))
+    }
+
+    pub fn world(&self) -> MutexGuard<'_, World> {
+        self.0.world.lock().unwrap()
+    }
+
+    pub fn environment(&self) -> Environment {
+        let settings = Settings::merge(
+            &AccessArgs::default(),
+            &access::Environment::default(),
+            None,
+        );
+        Environment {
+            options: Options {
+                runs: self.0.runs.clone(),
+                ..Options::default()
+            },
+            settings: settings.unwrap(),
+            printer: Printer::new(true, false),
+            backend: Rc::new(self.clone()),
+        }
+    }
+
+    pub fn manager(&self, position: usize) -> Box<dyn MemberManager> {
+        Box::new(SimulatedNode {
+            simulator: self.clone(),
+            position,
+        })
+    }
+
+    /// Returns when the run has reached this point. The run waits there for [`proceed`](Self::proceed).
+    pub fn reach(&self, point: usize) -> impl Future<Output = ()> {
+        self.0.interrupt_at.store(point, Relaxed);
+        self.0.interrupted.notified()
+    }
+
+    pub fn proceed(&self) {
+        self.0.resumed.notify_one();
+    }
+
+    pub fn points(&self) -> usize {
+        self.0.points.load(Relaxed)
+    }
+
+    async fn point(&self) {
+        if self.0.points.fetch_add(1, Relaxed) == self.0.interrupt_at.load(Relaxed) {
+            self.0.interrupted.notify_one();
+            self.0.resumed.notified().await;
+        }
+    }
+
+    /// The first request after each line of the journal is a point, which covers steps that only read.
+    pub async fn read<T>(&self, read: impl FnOnce(&World) -> T) -> T {
+        let bytes = journal_bytes(&self.0.runs);
+        if self.0.journal_bytes.swap(bytes, Relaxed) != bytes {
+            self.point().await;
+        }
+        read(&self.world())
+    }
+
+    /// There is a point before and after every change.
+    pub async fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
+        self.0
+            .journal_bytes
+            .store(journal_bytes(&self.0.runs), Relaxed);
+        self.point().await;
+        let result = {
+            let mut world = self.world();
+            let had_quorum = world.leader().is_some();
+            let result = change(&mut world);
+            let is_restored = world.cluster == super::world::RESTORED_CLUSTER;
+            // A rollback stops a restored cluster that has not taken a write.
+            assert!(
+                !had_quorum
+                    || world.leader().is_some()
+                    || (is_restored && world.entries.len() == 1),
+                "the quorum was lost"
+            );
+            result
+        };
+        self.point().await;
+        result
+    }
+}
+
+fn journal_bytes(path: &Path) -> u64 {
+    let children = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let bytes = children.map(|child| match child.file_name() == JOURNAL {
+        true => child.metadata().unwrap().len(),
+        false => journal_bytes(&child.path()),
+    });
+    bytes.sum()
+}
+
+#[async_trait(?Send)]
+impl Backend for Simulator {
+    async fn access(&self, settings: Settings) -> Result<Access, ShownError> {
+        let world = self.world().clone();
+        let (sender, processes) = tokio::sync::mpsc::unbounded_channel();
+        for (position, node) in world.nodes.iter().enumerate() {
+            let process = ProcessObservation {
+                seen_on: node.host(),
+                config: node.config(),
+                state: match (world.serving(position), node.is_started) {
+                    (Some(_), _) => ProcessState::Running,
+                    (None, true) => ProcessState::Restarting,
+                    (None, false) => ProcessState::Exited,
+                },
+                ..diagnosis::testing::process(node.number)
+            };
+            sender.send(Arrival::Found(process)).unwrap();
+        }
+        let endpoint =
+            |node: &super::world::Node| Endpoint::parse(&node.client_url(), false).unwrap();
+        Ok(Access {
+            report: AccessReport {
+                via: Via::Docker,
+                ..diagnosis::testing::cluster(1).access
+            },
+            seeds: world.nodes.iter().map(endpoint).collect(),
+            // This only avoids loading the system's certificates.
+            tls: net::TlsMaterial {
+                insecure: true,
+                ..Default::default()
+            },
+            streams: Some(Arc::new(self.clone())),
+            etcdctl: None,
+            manifest_folders: Vec::new(),
+            login: None,
+            processes,
+            kubernetes: None,
+            expected: Default::default(),
+            cache_keys: Default::default(),
+            silent: Default::default(),
+            settings: Arc::new(settings),
+        })
+    }
+
+    async fn node(&self, request: &NodeRequest<'_>, _: &str) -> Result<Opened, ShownError> {
+        let nodes = self.world().nodes.clone();
+        let position = nodes
+            .iter()
+            .position(|node| request.target.is_at(&[node.peer_url()]));
+        Ok(Opened::Ready(self.manager(position.unwrap())))
+    }
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A stand-in for etcd's gRPC API.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::etcd::{Endpoint, EtcdError, Stream, StreamFactory, wire};
+use diagnosis::model::{AlarmKind, ListedMember, MemberId};
+use diagnosis::recovery::REVISION_BUMP;
+use engine::lock::key::KEY;
+use prost::Message;
+
+use super::world::{CLIENT_PORT, RESTORED_CLUSTER, SNAPSHOT};
+use super::{Simulator, World};
+
+type Response = Result<Vec<u8>, &'static str>;
+
+#[async_trait]
+impl StreamFactory for Simulator {
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let listener = |world: &World| {
+            let position = world
+                .nodes
+                .iter()
+                .position(|node| node.host() == endpoint.host)?;
+            (endpoint.port == CLIENT_PORT && world.serving(position).is_some()).then_some(position)
+        };
+        let refused = || EtcdError::Refused {
+            endpoint: endpoint.to_string(),
+        };
+        let position = self.read(listener).await.ok_or_else(refused)?;
+        let (client, server) = tokio::io::duplex(1 << 20);
+        let simulator = self.clone();
+        tokio::spawn(async move {
+            // Requests for the HTTP/1 pages fail this handshake.
+            let mut connection = h2::server::handshake(server).await.ok()?;
+            while let Some(Ok((request, sender))) = connection.accept().await {
+                tokio::spawn(simulator.clone().serve(position, request, sender));
+            }
+            Some(())
+        });
+        Ok(Box::new(client))
+    }
+}
+
+impl Simulator {
+    async fn serve(
+        self,
+        position: usize,
+        mut request: http::Request<h2::RecvStream>,
+        mut sender: h2::server::SendResponse<Bytes>,
+    ) -> Option<()> {
+        let mut body = Vec::new();
+        while let Some(part) = request.body_mut().data().await {
+            body.extend(part.ok()?);
+        }
+        let (method, body) = (request.uri().path().rsplit('/').next()?, body.get(5..)?);
+        let response = match self.read(|world| read(world, position, method, body)).await {
+            Some(response) => response,
+            None => {
+                self.change(|world| change(world, position, method, body))
+                    .await
+            }
+        };
+        let head = http::Response::builder().header("content-type", "application/grpc");
+        let mut stream = sender.send_response(head.body(()).ok()?, false).ok()?;
+        let mut trailers = http::HeaderMap::new();
+        match response {
+            Ok(message) => {
+                let length = u32::try_from(message.len()).ok()?.to_be_bytes();
+                stream
+                    .send_data([&[0], &length[..], &message].concat().into(), false)
+                    .ok()?;
+                trailers.insert("grpc-status", 0.into());
+            }
+            Err(message) => {
+                trailers.insert("grpc-status", 9.into());
+                trailers.insert("grpc-message", message.parse().ok()?);
+            }
+        }
+        stream.send_trailers(trailers).ok()
+    }
+}
+
+fn decode<T: Message + Default>(body: &[u8]) -> T {
+    T::decode(body).unwrap()
+}
+
+fn members(world: &World) -> Vec<wire::Member> {
+    let member = |entry: ListedMember| wire::Member {
+        id: entry.id.0,
+        name: entry.name,
+        peer_urls: entry.peer_urls,
+        client_urls: entry.client_urls,
+        is_learner: entry.is_learner,
+    };
+    world.entries.iter().cloned().map(member).collect()
+}
+
+/// `None` if the request changes something.
+fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Response> {
+    let Some(entry) = world.serving(position) else {
+        return Some(Err("etcdserver: server stopped"));
+    };
+    let is_local = matches!(method, "Status" | "MemberList" | "HashKV" | "Snapshot")
+        || (method == "Range" && decode::<wire::RangeRequest>(body).serializable);
+    if !is_local && world.leader().is_none() {
+        return Some(Err("etcdserver: no leader"));
+    }
+    let header = Some(wire::Header {
+        cluster_id: world.cluster.0,
+        member_id: entry.id.0,
+        revision: if world.cluster == RESTORED_CLUSTER {
+            2 * REVISION_BUMP
+        } else {
+            33
+        },
+        raft_term: 2,
+    });
+    Some(Ok(match method {
+        "Status" => wire::StatusResponse {
+            header,
+            version: "3.5.21".to_owned(),
+            db_size: 1_000_000,
+            db_size_in_use: 1_000_000,
+            leader: world.leader().unwrap_or_default().0,
+            raft_index: 39,
+            raft_applied_index: 39,
+            raft_term: 2,
+            is_learner: entry.is_learner,
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "Range" => {
+            let is_lock = decode::<wire::RangeRequest>(body).key == KEY.as_bytes();
+            let value = world.lock.clone().filter(|_| is_lock);
+            let kvs = Vec::from_iter(value.map(|value| wire::KeyValue {
+                value,
+                ..Default::default()
+            }));
+            wire::RangeResponse {
+                header,
+                kvs,
+                ..Default::default()
+            }
+            .encode_to_vec()
+        }
+        "MemberList" => wire::MemberListResponse {
+            header,
+            members: members(world),
+        }
+        .encode_to_vec(),
+        "HashKV" => wire::HashKvResponse {
+            header,
+            hash: 7,
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "Snapshot" => {
+            let blob = std::fs::read(SNAPSHOT).unwrap();
+            wire::SnapshotResponse {
+                header,
+                blob,
+                ..Default::default()
+            }
+            .encode_to_vec()
+        }
+        "Alarm" if decode::<wire::AlarmRequest>(body).action == 0 => {
+            let alarms = world.alarms.iter().map(|alarm| wire::AlarmMember {
+                member_id: alarm.member_id.0,
+                alarm: if alarm.kind == AlarmKind::NoSpace {
+                    1
+                } else {
+                    2
+                },
+            });
+            wire::AlarmResponse {
+                header,
+                alarms: alarms.collect(),
+            }
+            .encode_to_vec()
+        }
+        "LeaseGrant" if !world.alarms.is_empty() => {
+            return Some(Err("etcdserver: mvcc: database space exceeded"));
+        }
+        // Leases never expire here, so only the journal allows a lock to be taken over.
+        "LeaseGrant" | "LeaseKeepAlive" | "LeaseRevoke" => wire::LeaseResponse {
+            header,
+            id: 1,
+            ttl_seconds: 30,
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        _ => return None,
+    }))
+}
+
+fn change(world: &mut World, _position: usize, method: &str, body: &[u8]) -> Response {
+    let member = || MemberId(decode::<wire::MemberIdRequest>(body).id);
+    match method {
+        "Txn" => return Ok(transact(world, decode(body)).encode_to_vec()),
+        "MemberAdd" => {
+            let request: wire::MemberAddRequest = decode(body);
+            if world
+                .entries
+                .iter()
+                .any(|entry| entry.peer_urls == request.peer_urls)
+            {
+                return Err("etcdserver: Peer URLs already exists");
+            }
+            world.add(request.peer_urls, request.is_learner);
+        }
+        "MemberRemove" => world.entries.retain(|entry| entry.id != member()),
+        "MemberPromote" => {
+            let entry = world.entries.iter_mut().find(|entry| entry.id == member());
+            entry.ok_or("etcdserver: member not found")?.is_learner = false;
+        }
+        "MoveLeader" => world.leader = member(),
+        "Alarm" => {
+            let id = MemberId(decode::<wire::AlarmRequest>(body).member_id);
+            world.alarms.retain(|alarm| alarm.member_id != id);
+        }
+        _ => panic!("the stand-in does not support {method}"),
+    }
+    Ok(Vec::new())
+}
+
+fn transact(world: &mut World, request: wire::TxnRequest) -> wire::TxnResponse {
+    let succeeded = request.compare.iter().all(|compare| match &compare.union {
+        Some(wire::CompareUnion::Value(value)) => world.lock.as_ref() == Some(value),
+        _ => world.lock.is_none(),
+    });
+    for operation in request.success.into_iter().filter(|_| succeeded) {
+        world.lock = match operation.request {
+            Some(wire::Operation::Put(put)) => Some(put.value),
+            _ => None,
+        };
+    }
+    wire::TxnResponse {
+        header: None,
+        succeeded,
+    }
+}

@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Interrupts every operation at every point, and then resumes it or rolls it back.
+
+use std::collections::BTreeSet;
+
+use base::error::ShownError;
+use engine::journal::{Outcome, Run, load_all};
+use engine::{Failure, Kind, Operation, Plan, StepId, run};
+
+use super::incidents::{incidents, start};
+use super::{Simulator, World};
+use crate::registry::Driver;
+use crate::{Continuation, Unfinished};
+
+const ROLL_BACK: Continuation = Continuation::RollBack { yes: true };
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Interruption {
+    Kill,
+    CtrlC,
+}
+
+/// One process of the plugin, without its prompts and its output.
+struct Process<'a> {
+    simulator: &'a Simulator,
+    how: Continuation,
+    interruption: Option<(Interruption, usize)>,
+}
+
+impl Driver for Process<'_> {
+    /// `None` if the process was killed.
+    type Output = Option<Result<(), Failure>>;
+
+    async fn drive<O: Operation>(
+        self,
+        open: impl Future<Output = Result<O, ShownError>>,
+    ) -> Result<Self::Output, ShownError> {
+        let mut operation = open.await?;
+        let stop = operation.context().stop.clone();
+        let work = async {
+            if self.how == ROLL_BACK {
+                operation
+                    .rollback_refusal()
+                    .map_or(Ok(()), engine::refuse)?;
+                return run::roll_back(&mut operation)
+                    .await
+                    .map(drop)
+                    .map_err(|halt| halt.failure);
+            }
+            Failure::unless_overridden(Plan::of(&operation).summary.refusals)?;
+            run::execute(&mut operation)
+                .await
+                .map(drop)
+                .map_err(|halt| halt.failure)
+        };
+        let killed = async {
+            if let Some((interruption, point)) = self.interruption {
+                self.simulator.reach(self.simulator.points() + point).await;
+                if interruption == Interruption::Kill {
+                    return;
+                }
+                stop.stop();
+                self.simulator.proceed();
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = killed => Ok(None),
+            result = Box::pin(work) => Ok(Some(result)),
+        }
+    }
+}
+
+struct Trial {
+    kind: Kind,
+    before: World,
+    voters: usize,
+    simulator: Simulator,
+    _state_dir: tempfile::TempDir,
+}
+
+/// Dropping the runtime also ends the requests that are in flight, as a kill does.
+fn block_on<T>(work: impl Future<Output = Result<T, ShownError>>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.unwrap().block_on(work).unwrap()
+}
+
+impl Trial {
+    fn new(kind: Kind, (before, voters): &(World, usize)) -> Self {
+        // The journal is synced after every line, which is slow on a disk.
+        let state_dir = tempfile::tempdir_in("/dev/shm")
+            .or_else(|_| tempfile::tempdir())
+            .unwrap();
+        Self {
+            kind,
+            before: before.clone(),
+            voters: *voters,
+            simulator: Simulator::new(before.clone(), state_dir.path()),
+            _state_dir: state_dir,
+        }
+    }
+
+    fn run(&self) -> Run {
+        load_all(&self.simulator.environment().options.runs)
+            .unwrap()
+            .remove(0)
+    }
+
+    fn start(&self, interruption: Option<(Interruption, usize)>) -> Option<Result<(), Failure>> {
+        let process = Process {
+            simulator: &self.simulator,
+            how: Continuation::Resume,
+            interruption,
+        };
+        block_on(start(self.kind, self.simulator.environment(), process))
+    }
+
+    fn proceed(&self, how: Continuation) -> Result<(), Failure> {
+        let (run, process) = (
+            self.run(),
+            Process {
+                simulator: &self.simulator,
+                how,
+                interruption: None,
+            },
+        );
+        let unfinished = Unfinished {
+            name: run.resume_name(),
+            run: Some(&run),
+            destroyed: &[],
+        };
+        block_on(unfinished.reopen(self.simulator.environment(), how, process)).unwrap()
+    }
+
+    /// Checks what must hold after any finished run.
+    fn assert_finished(&self) {
+        let (world, outcome) = (self.simulator.world().clone(), self.run().outcome);
+        for (node, before) in world.nodes.iter().zip(&self.before.nodes) {
+            let is_kept = |old| node.files.values().any(|file| file == old);
+            assert!(before.files.values().all(is_kept), "data was deleted");
+            assert_eq!((&node.lock, &node.record), (&None, &None));
+        }
+        match outcome.expect("the run is unfinished") {
+            Outcome::RolledBack => {
+                let members = |world: &World| -> Vec<_> {
+                    world
+                        .nodes
+                        .iter()
+                        .map(|n| (n.identity(), n.is_started, n.restarts, n.joins.clone()))
+                        .collect()
+                };
+                assert_eq!(members(&world), members(&self.before));
+                assert!(
+                    world.cluster != self.before.cluster || world.entries == self.before.entries
+                );
+            }
+            Outcome::Withdrawn => assert_eq!(world.entries.len(), world.voters().len()),
+            Outcome::Overtaken => assert_eq!(world.voters().len(), self.voters),
+            _ => {
+                assert_eq!(
+                    (world.voters().len(), world.entries.len()),
+                    (self.voters, self.voters)
+                );
+                assert_eq!((&world.alarms, &world.lock), (&Vec::new(), &None));
+                assert!(
+                    world
+                        .nodes
+                        .iter()
+                        .all(|node| node.restarts == node.is_started)
+                );
+            }
+        }
+    }
+}
+
+fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
+    for (kind, incident) in Kind::ALL
+        .into_iter()
+        .flat_map(|kind| incidents(kind).into_iter().map(move |it| (kind, it)))
+    {
+        let whole = Trial::new(kind, &incident);
+        whole.start(None).unwrap().unwrap();
+        whole.assert_finished();
+        let mut untested: BTreeSet<StepId> =
+            whole.run().done.iter().map(|(step, _)| *step).collect();
+        for point in 0.. {
+            let trial = Trial::new(kind, &incident);
+            let result = trial.start(Some((interruption, point)));
+            let run = trial.run();
+            println!(
+                "{kind:?}: {interruption:?} at point {point}, in {:?}",
+                run.step
+            );
+            if let Some(Err(failure)) = &result {
+                assert!(matches!(failure, Failure::Stopped), "{failure:?}");
+            }
+            run.step.inspect(|step| drop(untested.take(step)));
+            if run.is_unfinished() {
+                match trial.proceed(how) {
+                    // It is too late for a rollback, so the run must be able to finish.
+                    Err(Failure::Refused(_)) if how == ROLL_BACK => {
+                        trial.proceed(Continuation::Resume).unwrap()
+                    }
+                    other => other.unwrap(),
+                }
+            }
+            trial.assert_finished();
+            if result.is_some() && point >= whole.simulator.points() {
+                break;
+            }
+        }
+        // Directly after the plan, this step makes no request. Every resumed run repeats it.
+        untested.remove(&StepId::Observe);
+        assert!(
+            interruption == Interruption::CtrlC || untested.is_empty(),
+            "{kind:?}: {untested:?}"
+        );
+    }
+}
+
+#[test]
+fn every_operation_is_resumed_after_a_kill_at_any_point() {
+    interrupt_everywhere(Interruption::Kill, Continuation::Resume);
+}
+
+#[test]
+fn every_operation_is_rolled_back_or_finished_after_a_kill_at_any_point() {
+    interrupt_everywhere(Interruption::Kill, ROLL_BACK);
+}
+
+#[test]
+fn every_operation_stops_cleanly_at_ctrl_c_and_is_resumed() {
+    interrupt_everywhere(Interruption::CtrlC, Continuation::Resume);
+}

@@ -1,0 +1,292 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A stand-in for a node: its member manager, and the container in which a recovery works.
+
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cluster::etcd::Stream;
+use cluster::machine::{CommandOutput, Machine, Metadata, Socket};
+use diagnosis::model::{MemberId, Version};
+use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
+use node::{
+    Leftover, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep, RunRecord, Watch,
+};
+
+use super::Simulator;
+use super::world::{DATA_DIR, MEMBER_DIR, Node, RESTORED_CLUSTER, SEGMENT, log_of};
+
+type Renames = Result<Vec<(String, String)>, NodeError>;
+
+#[derive(Clone)]
+pub struct SimulatedNode {
+    pub simulator: Simulator,
+    pub position: usize,
+}
+
+impl SimulatedNode {
+    async fn read<T>(&self, read: impl FnOnce(&Node) -> T) -> T {
+        self.simulator
+            .read(|world| read(&world.nodes[self.position]))
+            .await
+    }
+
+    async fn change<T, E>(&self, change: impl FnOnce(&mut Node) -> T) -> Result<T, E> {
+        Ok(self
+            .simulator
+            .change(|world| change(&mut world.nodes[self.position]))
+            .await)
+    }
+
+    async fn run_as(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        self.simulator
+            .change(|world| {
+                let node = &mut world.nodes[self.position];
+                (node.restarts, node.is_database_held) = (saved.restart_policy == "always", false);
+                world.boot(self.position);
+            })
+            .await;
+        Ok(())
+    }
+}
+
+fn policy(node: &Node) -> String {
+    if node.restarts { "always" } else { "no" }.to_owned()
+}
+
+#[async_trait(?Send)]
+impl MemberManager for SimulatedNode {
+    fn place(&self) -> String {
+        format!("the stand-in on node {}", self.position + 1)
+    }
+
+    fn work_for(&mut self, _: &str) {}
+
+    async fn observe(&self) -> Result<NodeView, NodeError> {
+        let node = self.read(Node::clone).await;
+        let is_serving = self.simulator.world().serving(self.position).is_some();
+        Ok(NodeView {
+            place: self.place(),
+            runtime: match (is_serving, node.is_started) {
+                (true, _) => RuntimeState::Running,
+                (false, true) => RuntimeState::CrashLooping,
+                (false, false) => RuntimeState::Stopped,
+            },
+            restarts_by_itself: node.restarts,
+            restart_policy: policy(&node),
+            settings: node.config(),
+            etcd_version: Some(Version::new(3, 5, 21)),
+            data: DataView {
+                data_dir: DATA_DIR.to_owned(),
+                member_present: node.has(MEMBER_DIR),
+                identity: node.identity(),
+                locked_by_us: node.is_database_held,
+                free_bytes: 1 << 40,
+                ..DataView::default()
+            },
+            has_current: true,
+            lock: node.lock,
+            record: node.record,
+            ..NodeView::default()
+        })
+    }
+
+    fn look_afresh(&self) {}
+
+    async fn definition(&self, _: &NewStart) -> Result<MemberDefinition, NodeError> {
+        Ok(self
+            .read(|node| MemberDefinition {
+                restart_policy: policy(node),
+                was_running: node.is_started,
+                ..MemberDefinition::default()
+            })
+            .await)
+    }
+
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        self.change(|node| node.lock = Some(holder.clone())).await
+    }
+
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        self.change(|node| node.record = Some(record.clone())).await
+    }
+
+    async fn release(&self) -> Result<(), NodeError> {
+        self.change(|node| (node.lock, node.record, node.is_database_held) = (None, None, false))
+            .await
+    }
+
+    async fn stop(&self) -> Result<(), NodeError> {
+        self.change(|node| {
+            (node.is_started, node.restarts, node.is_database_held) = (false, false, true)
+        })
+        .await
+    }
+
+    async fn set_aside(&self, stamp: &str) -> Renames {
+        let to = format!("{MEMBER_DIR}.before-{stamp}");
+        self.change(|node| {
+            assert!(!node.is_started, "the data of a running member was renamed");
+            let renames = node.has(MEMBER_DIR).then(|| node.rename(MEMBER_DIR, &to));
+            Vec::from_iter(renames.map(|()| (MEMBER_DIR.to_owned(), to)))
+        })
+        .await
+    }
+
+    async fn copy_away(&self, _: &str, _: Watch<'_>) -> Renames {
+        panic!("the stand-in has no other disk")
+    }
+
+    async fn remove_copied(&self, _: &str) -> Result<(), NodeError> {
+        panic!("the stand-in has no other disk")
+    }
+
+    async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
+        self.change(|node| node.joins = Some(new.initial_cluster.clone()))
+            .await
+    }
+
+    async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        self.run_as(saved).await
+    }
+
+    async fn undo_start(&self, _: &MemberDefinition, _: &str) -> Result<(), NodeError> {
+        self.change(|node| node.joins = None).await
+    }
+
+    async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+        assert!(
+            saved.was_running,
+            "the definition was saved after the member was stopped"
+        );
+        self.run_as(saved).await
+    }
+
+    async fn log(&self, _: u32) -> Result<Vec<String>, NodeError> {
+        Ok(Vec::new())
+    }
+
+    async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
+        Ok(Vec::new())
+    }
+
+    async fn remove_leftover(&self, _: &Leftover) -> Result<(), NodeError> {
+        panic!("an operation deleted old data")
+    }
+
+    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+        Ok(Some(Arc::new(self.clone())))
+    }
+
+    fn commands(&self, _: NodeStep<'_>) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+const ETCDUTL: &str = "/usr/bin/etcdutl";
+
+#[async_trait]
+impl Machine for SimulatedNode {
+    fn name(&self) -> &str {
+        "the stand-in"
+    }
+
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    fn check_connection(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        let bytes = self.read(|node| node.files.get(path).cloned()).await;
+        let bytes = bytes.ok_or(io::ErrorKind::NotFound)?.into_iter();
+        Ok(bytes.skip(offset as usize).take(limit as usize).collect())
+    }
+
+    async fn metadata(&self, path: &str) -> io::Result<Metadata> {
+        let size_and_mode = |node: &Node| match node.files.get(path) {
+            Some(bytes) => Some((bytes.len(), 0o100_600)),
+            None if path == ETCDUTL => Some((1, 0o100_700)),
+            None => node.has(path).then_some((0, 0o040_700)),
+        };
+        let (size, mode) = self
+            .read(size_and_mode)
+            .await
+            .ok_or(io::ErrorKind::NotFound)?;
+        Ok(serde_json::from_value(serde_json::json!({
+            "size_bytes": size, "mode": mode,
+            "modified_seconds": 0, "modified_nanoseconds": 0, "changed_seconds": 0,
+        }))?)
+    }
+
+    async fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let prefix = format!("{directory}/");
+        let name = |path: &String| Some(path.strip_prefix(&prefix)?.split('/').next()?.to_owned());
+        Ok(self
+            .read(|node| node.files.keys().filter_map(name).collect())
+            .await)
+    }
+
+    async fn real_path(&self, path: &str) -> io::Result<String> {
+        Ok(path.to_owned())
+    }
+
+    async fn process_ids(&self, _: &[&str]) -> io::Result<Vec<u32>> {
+        Ok(Vec::new())
+    }
+
+    async fn run(&self, _: &[&str]) -> io::Result<CommandOutput> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn connect(&self, _: Socket<'_>) -> io::Result<Box<dyn Stream>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+        let stdout = match *arguments {
+            ["exec", .., "--help"] => "--bump-revision",
+            ["exec", .., "version"] => "etcdutl version: 3.5.21",
+            ["data-end" | "mkdir" | "like", ..] => "",
+            _ => self
+                .change::<_, io::Error>(|node| run_helper(node, arguments, input))
+                .await
+                .map(|()| "")?,
+        };
+        Ok(CommandOutput {
+            code: Some(0),
+            stdout: stdout.into(),
+            stderr: Vec::new(),
+        })
+    }
+
+    async fn detach_helper(&self, _: &[&str]) -> io::Result<String> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+fn run_helper(node: &mut Node, arguments: &[&str], input: &[u8]) {
+    match *arguments {
+        ["append", path] => node.files.entry(path.to_owned()).or_default().extend(input),
+        ["rename", from, to] => node.rename(from, to),
+        ["remove-aside", path] => node
+            .files
+            .retain(|file, _| !file.starts_with(&format!("{path}/"))),
+        ["exec", ETCDUTL, "snapshot", "restore", snapshot, ..] => {
+            assert!(node.files.contains_key(snapshot));
+            let directory = arguments
+                .iter()
+                .find_map(|word| word.strip_prefix("--data-dir="));
+            let log = log_of(WalIdentity {
+                member: MemberId(0xb1),
+                cluster: RESTORED_CLUSTER,
+            });
+            node.files
+                .insert(format!("{}/member/{SEGMENT}", directory.unwrap()), log);
+        }
+        _ => panic!("the stand-in does not support {arguments:?}"),
+    }
+}

@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state of the simulated members and nodes.
+
+use std::collections::BTreeMap;
+
+use diagnosis::model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
+use node::RunRecord;
+use node::view::{LockHolder, WalIdentity};
+
+pub const SNAPSHOT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../tests/fixtures/db/etcd-3.5.1-snapshot.db"
+);
+pub const DATA_DIR: &str = "/data";
+pub const MEMBER_DIR: &str = "/data/member";
+pub const SEGMENT: &str = "wal/0000000000000000-0000000000000000.wal";
+pub const CLIENT_PORT: u16 = 41489;
+pub const RESTORED_CLUSTER: ClusterId = ClusterId(0xc2);
+/// The first member has the id and the peer URL of the member in [`SNAPSHOT`].
+const FIRST_ID: u64 = 0xdf37_cc6f_265c_e220;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct World {
+    pub cluster: ClusterId,
+    pub entries: Vec<ListedMember>,
+    pub leader: MemberId,
+    pub next_id: u64,
+    pub lock: Option<Vec<u8>>,
+    pub alarms: Vec<Alarm>,
+    pub nodes: Vec<Node>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Node {
+    pub number: usize,
+    pub files: BTreeMap<String, Vec<u8>>,
+    /// The member whose data makes etcd crash on this node.
+    pub corrupt: Option<MemberId>,
+    pub is_started: bool,
+    pub restarts: bool,
+    /// The `--initial-cluster` with which it joins, once that has replaced its original settings.
+    pub joins: Option<String>,
+    pub is_database_held: bool,
+    pub lock: Option<LockHolder>,
+    pub record: Option<RunRecord>,
+}
+
+/// The start of a write-ahead log: a checksum record, and the metadata with the two ids.
+pub fn log_of(identity: WalIdentity) -> Vec<u8> {
+    use prost::encoding::{bytes, uint64};
+    let mut metadata = Vec::new();
+    uint64::encode(1, &identity.member.0, &mut metadata);
+    uint64::encode(2, &identity.cluster.0, &mut metadata);
+    let frame = |(kind, data): (u64, Vec<u8>)| {
+        let mut record = Vec::new();
+        uint64::encode(1, &kind, &mut record);
+        uint64::encode(2, &crc32c::crc32c(&data).into(), &mut record);
+        bytes::encode(3, &data, &mut record);
+        let padding = (8 - record.len() % 8) % 8;
+        let flag = if padding > 0 {
+            (0x80 | padding as u64) << 56
+        } else {
+            0
+        };
+        let length = (record.len() as u64 | flag).to_le_bytes();
+        [&length[..], &record, &vec![0; padding]].concat()
+    };
+    [(4, Vec::new()), (1, metadata)]
+        .into_iter()
+        .flat_map(frame)
+        .collect()
+}
+
+impl Node {
+    pub fn name(&self) -> String {
+        format!("n{}", self.number)
+    }
+
+    pub fn host(&self) -> String {
+        format!("127.0.0.{}", self.number)
+    }
+
+    pub fn peer_url(&self) -> String {
+        format!("http://{}:41490", self.host())
+    }
+
+    pub fn client_url(&self) -> String {
+        format!("http://{}:{CLIENT_PORT}", self.host())
+    }
+
+    pub fn identity(&self) -> Option<WalIdentity> {
+        let found =
+            etcd_files::wal_identity_of(self.files.get(&format!("{MEMBER_DIR}/{SEGMENT}"))?)
+                .ok()?;
+        Some(WalIdentity {
+            member: MemberId(found.member_id),
+            cluster: ClusterId(found.cluster_id),
+        })
+    }
+
+    pub fn write_log(&mut self, member: MemberId, cluster: ClusterId) {
+        let log = log_of(WalIdentity { member, cluster });
+        self.files.insert(format!("{MEMBER_DIR}/{SEGMENT}"), log);
+    }
+
+    pub fn has(&self, path: &str) -> bool {
+        self.files
+            .keys()
+            .any(|file| file.starts_with(&format!("{path}/")))
+    }
+
+    pub fn rename(&mut self, from: &str, to: &str) {
+        assert!(!self.has(to), "{to} would be overwritten");
+        let moved = |(path, bytes): (String, Vec<u8>)| match path.strip_prefix(&format!("{from}/"))
+        {
+            Some(rest) => (format!("{to}/{rest}"), bytes),
+            None => (path, bytes),
+        };
+        self.files = std::mem::take(&mut self.files)
+            .into_iter()
+            .map(moved)
+            .collect();
+    }
+
+    pub fn config(&self) -> EtcdConfig {
+        let state = if self.joins.is_some() {
+            "existing"
+        } else {
+            "new"
+        };
+        let flags = [
+            format!("--name={}", self.name()),
+            format!("--data-dir={DATA_DIR}"),
+            format!("--initial-advertise-peer-urls={}", self.peer_url()),
+            format!("--advertise-client-urls={}", self.client_url()),
+            format!("--initial-cluster-state={state}"),
+        ];
+        let list = self
+            .joins
+            .iter()
+            .map(|list| format!("--initial-cluster={list}"));
+        let flags: Vec<_> = flags.into_iter().chain(list).collect();
+        EtcdConfig::from_command(flags.iter().map(String::as_str), [])
+    }
+}
+
+impl World {
+    /// A healthy cluster whose leader is the second member.
+    pub fn new(size: usize) -> Self {
+        let mut world = Self {
+            cluster: ClusterId(0xc1),
+            leader: MemberId(FIRST_ID + 1),
+            next_id: FIRST_ID,
+            ..Self::default()
+        };
+        for number in 1..=size {
+            let node = Node {
+                number,
+                restarts: true,
+                ..Node::default()
+            };
+            world.add(vec![node.peer_url()], false);
+            world.nodes.push(node);
+            world.boot(number - 1);
+        }
+        world
+    }
+
+    pub fn add(&mut self, peer_urls: Vec<String>, is_learner: bool) {
+        let id = MemberId(self.next_id);
+        self.next_id += 1;
+        self.entries.push(ListedMember {
+            id,
+            peer_urls,
+            is_learner,
+            ..ListedMember::default()
+        });
+    }
+
+    /// Does what etcd does when it starts on a node.
+    pub fn boot(&mut self, position: usize) {
+        let node = &mut self.nodes[position];
+        node.is_started = true;
+        if let Some(restored) = node
+            .identity()
+            .filter(|id| id.cluster == RESTORED_CLUSTER && id.cluster != self.cluster)
+        {
+            (self.cluster, self.leader) = (restored.cluster, restored.member);
+            self.entries = vec![ListedMember {
+                id: restored.member,
+                peer_urls: vec![node.peer_url()],
+                ..ListedMember::default()
+            }];
+        }
+        let entry = self
+            .entries
+            .iter_mut()
+            .find(|entry| entry.peer_urls == [node.peer_url()]);
+        if node.identity().is_none() {
+            let entry = entry
+                .as_ref()
+                .expect("an unlisted member was started without data");
+            assert!(
+                !entry.is_started(),
+                "a member that has voted was started without its data"
+            );
+            node.write_log(entry.id, self.cluster);
+        }
+        if let Some(entry) =
+            entry.filter(|entry| Some(entry.id) == node.identity().map(|id| id.member))
+        {
+            (entry.name, entry.client_urls) = (node.name(), vec![node.client_url()]);
+        }
+    }
+
+    /// The entry under which the node serves requests.
+    pub fn serving(&self, position: usize) -> Option<&ListedMember> {
+        let node = &self.nodes[position];
+        let id = node
+            .identity()
+            .filter(|id| id.cluster == self.cluster)?
+            .member;
+        let entry = self.entries.iter().find(|entry| entry.id == id);
+        entry.filter(|_| node.is_started && node.corrupt != Some(id))
+    }
+
+    /// The voters that are serving.
+    pub fn voters(&self) -> Vec<MemberId> {
+        let serving = (0..self.nodes.len()).filter_map(|position| self.serving(position));
+        serving
+            .filter(|entry| !entry.is_learner)
+            .map(|entry| entry.id)
+            .collect()
+    }
+
+    /// `None` without a quorum.
+    pub fn leader(&self) -> Option<MemberId> {
+        let (voters, listed) = (
+            self.voters(),
+            self.entries.iter().filter(|entry| !entry.is_learner),
+        );
+        let leader = voters
+            .iter()
+            .find(|id| **id == self.leader)
+            .or(voters.first());
+        leader
+            .copied()
+            .filter(|_| voters.len() > listed.count() / 2)
+    }
+
+    pub fn corrupt(&mut self, position: usize) {
+        self.nodes[position].corrupt = self.nodes[position].identity().map(|id| id.member);
+    }
+}

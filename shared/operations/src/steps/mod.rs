@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps that several operations share, and what those steps need from an operation.
+
+mod prepare;
+mod retire;
+mod snapshot;
+
+use async_trait::async_trait;
+use base::retry::Retry;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{MemberId, Refusal, RefusalId};
+use engine::{Failure, Operation};
+use node::view::NodeView;
+use node::{MemberDefinition, NewStart, RunRecord};
+
+pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
+#[cfg(test)]
+pub(crate) use retire::stale_alarms;
+pub(crate) use retire::{RemoveMembers, SetAside, Stop, disarm_stale_alarms, remove_member};
+pub(crate) use snapshot::{Snapshot, save_snapshot};
+
+/// An election takes up to twice the election timeout, which is 5 s on RKE and kubespray clusters.
+const ELECTION_SECONDS: u32 = 15;
+
+/// An operation on a cluster that has a quorum.
+#[async_trait(?Send)]
+pub(crate) trait OnCluster: Operation {
+    /// The members as last observed, divided into the target and the others.
+    fn candidate(&self) -> Candidate<'_>;
+
+    /// All refusals that apply, with the overridden ones marked.
+    fn refusals(&self) -> Vec<Refusal>;
+
+    /// Observes the members, and the target's node. With `hashes`, their data is compared too.
+    async fn observe(&mut self, hashes: bool) -> Result<(), Failure>;
+
+    /// Called at the end of the first step, when the state has been checked.
+    fn after_first_check(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Observes without using anything that was cached about the node.
+    async fn observe_again(&mut self, hashes: bool) -> Result<(), Failure> {
+        if let Some(node) = &self.context().node {
+            node.look_afresh();
+        }
+        self.observe(hashes).await
+    }
+
+    /// Observes again and checks every refusal. Those that an election causes are waited out.
+    async fn recheck(&mut self) -> Result<(), Failure> {
+        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        loop {
+            self.observe_again(true).await?;
+            let checked = Failure::unless_overridden(self.refusals());
+            let is_temporary = matches!(&checked, Err(Failure::Refused(refusals))
+                if refusals.iter().all(|refusal| is_temporary(refusal, &self.candidate())));
+            if !is_temporary || !retry.again() {
+                return checked;
+            }
+            self.context().pause().await?;
+        }
+    }
+}
+
+/// An operation that takes one member out of the cluster.
+pub(crate) trait OnMember: OnCluster {
+    /// The member's node as last observed.
+    fn view(&self) -> &NodeView;
+
+    /// The entries that are still to be removed, the target's first.
+    fn removals(&self) -> Vec<MemberId>;
+
+    /// The configuration that the member had before it was stopped, once it is saved.
+    fn definition(&self) -> Option<&MemberDefinition>;
+
+    fn set_definition(&mut self, definition: MemberDefinition);
+
+    /// The settings with which the member would join again.
+    fn new_start(&self) -> NewStart;
+
+    /// The record on the node with which another machine can take the run over.
+    fn record(&self, _: &MemberDefinition) -> Option<RunRecord> {
+        None
+    }
+
+    /// Whether the process on the node is already the successor of the old member.
+    fn runs_successor(&self) -> bool {
+        false
+    }
+
+    /// Whether the data on the node already belongs to that successor.
+    fn has_successor_data(&self) -> bool {
+        false
+    }
+}
+
+/// Whether a refusal may no longer apply in a moment.
+pub(crate) fn is_temporary(refusal: &Refusal, candidate: &Candidate<'_>) -> bool {
+    match refusal.id {
+        RefusalId::QuorumLost
+        | RefusalId::QuorumWouldBeLost
+        | RefusalId::ChangeWouldBeRefused
+        | RefusalId::ListNotCurrent
+        | RefusalId::ListsDiffer => true,
+        RefusalId::HashUnknown => candidate.should_compare_again(),
+        // A member whose data differs looks healthy while its hash cannot be compared.
+        RefusalId::TargetHealthy => {
+            let groups = candidate.view.compare_hashes(|_| true).groups;
+            let mut compared = groups.into_iter().flat_map(|group| group.1);
+            !compared.any(|member| member.listed() == candidate.entry())
+        }
+        _ => false,
+    }
+}

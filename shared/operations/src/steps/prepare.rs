@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps before a member is stopped, except for the snapshot.
+
+use std::rc::Rc;
+
+use async_trait::async_trait;
+use diagnosis::model::MemberId;
+use diagnosis::view::MemberView;
+use engine::journal::{Event, Outcome, Run, definition_in, load_all};
+use engine::lock::key::KEY;
+use engine::{Failure, Step, StepId, StepText};
+use jiff::{SignedDuration, Timestamp};
+use node::{MemberDefinition, MemberManager, NodeStep};
+
+use super::{OnCluster, OnMember};
+
+/// An older observation is repeated, because the user may have taken a long time to confirm.
+const FRESH: SignedDuration = SignedDuration::from_secs(10);
+
+/// Checks every refusal.
+pub struct Observe {
+    pub effect: String,
+}
+
+#[async_trait(?Send)]
+impl<O: OnCluster> Step<O> for Observe {
+    fn id(&self) -> StepId {
+        StepId::Observe
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, _: &O) -> bool {
+        false
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        StepText::new(&self.effect, [operation.context().options.health_command()])
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        let age = Timestamp::now().duration_since(operation.candidate().view.now());
+        let is_refused = Failure::unless_overridden(operation.refusals()).is_err();
+        if is_refused || age.is_negative() || age > FRESH {
+            operation.recheck().await?;
+        }
+        operation.after_first_check()
+    }
+}
+
+pub struct Lock {
+    /// The directory of the lock file, if the operation changes a node.
+    pub data_dir: Option<String>,
+}
+
+#[async_trait(?Send)]
+impl<O: OnCluster> Step<O> for Lock {
+    fn id(&self) -> StepId {
+        StepId::Lock
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        operation.context().is_locked()
+    }
+
+    fn describe(&self, _: &O) -> StepText {
+        let file = self.data_dir.as_ref();
+        let file = file.map_or_else(String::new, |path| format!(" and a file in \"{path}\""));
+        StepText::new(
+            format!("Lock out other runs with the etcd key \"{KEY}\"{file}."),
+            [],
+        )
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        operation.context_mut().lock().await
+    }
+}
+
+/// Transfers the leadership if `from` has it.
+pub struct MoveLeader {
+    pub from: Option<MemberId>,
+}
+
+impl MoveLeader {
+    fn successor<'a>(&self, operation: &'a impl OnCluster) -> Option<MemberView<'a>> {
+        let candidate = operation.candidate();
+        let others = candidate.survivors().filter(|m| Some(m.id()) != self.from);
+        let progress = |m: &&MemberView<'_>| {
+            let status = m.seen.status.value();
+            status.map(|status| (status.raft_applied_index, status.raft_index))
+        };
+        others.max_by_key(progress).cloned()
+    }
+}
+
+#[async_trait(?Send)]
+impl<O: OnCluster> Step<O> for MoveLeader {
+    fn id(&self) -> StepId {
+        StepId::MoveLeader
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        self.from.is_none()
+            || self.from != operation.candidate().leader()
+            || self.successor(operation).is_none()
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let Some(successor) = self.successor(operation) else {
+            return StepText::default();
+        };
+        let (view, arguments) = (
+            operation.candidate().view,
+            format!("move-leader {}", successor.id()),
+        );
+        StepText::new(
+            format!("Transfer the leadership to {}.", successor.label()),
+            [view.commands().etcdctl(self.from, &arguments)],
+        )
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        let (context, view) = (operation.context(), operation.candidate().view);
+        let leader = self
+            .from
+            .and_then(|id| view.member(id)?.seen.endpoint.as_ref());
+        let Some((leader, successor)) = leader.zip(self.successor(operation)) else {
+            return Ok(());
+        };
+        context.may_change().await?;
+        let transfer = async {
+            context
+                .cluster
+                .client(leader)
+                .await?
+                .move_leader(successor.id())
+                .await
+        };
+        // The transfer only avoids an election, so a leader that cannot hand over is no obstacle.
+        if let Err(error) = transfer.await {
+            context.warn(&format!(
+                "the leader could not be moved, so the other members will elect a leader: {error}"
+            ));
+        }
+        operation.observe(false).await
+    }
+}
+
+/// Saves the member's configuration, from which it is restored or re-created.
+pub struct Save {
+    pub node: Rc<dyn MemberManager>,
+}
+
+#[async_trait(?Send)]
+impl<O: OnMember> Step<O> for Save {
+    fn id(&self) -> StepId {
+        StepId::Save
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        operation.definition().is_some()
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let place = &operation.view().place;
+        let effect = format!("Save the configuration of {place}.");
+        StepText::new(effect, self.node.commands(NodeStep::Save))
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        let (context, run) = (operation.context(), operation.context().run());
+        context.may_change().await?;
+        let mut definition = self.node.definition(&operation.new_start()).await?;
+        if !definition.was_running && !operation.view().restarts_by_itself {
+            let runs = load_all(&context.options.runs)?;
+            let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;
+            if let Some(earlier) = left_stopped(runs.iter().filter(is_same)) {
+                definition.restart_policy = earlier.restart_policy;
+                definition.restart_maximum = earlier.restart_maximum;
+            }
+        }
+        context.journal()?.keep_definition(&definition)?;
+        if let Some(record) = operation.record(&definition) {
+            context.allow_full_disk(self.node.record(&record).await)?;
+        }
+        context.write(Event::saved(&definition))?;
+        operation.set_definition(definition);
+        Ok(())
+    }
+}
+
+/// The definition that the member had before its latest run, if that run left it stopped. Only that
+/// definition has the original restart policy. `runs` are the member's runs, the newest first.
+fn left_stopped<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
+    // A run that was refused early has saved nothing and changed nothing.
+    let mut saved = runs.filter_map(|run| Some((run, definition_in(&run.folder).ok()??)));
+    let (last, definition) = saved.next()?;
+    (last.outcome == Some(Outcome::Withdrawn)).then_some(definition)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::journal::Journal;
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_a_rollback_left_stopped_gets_its_restart_policy_back() {
+        let runs = tempfile::tempdir().unwrap();
+        let run = |name: &str, policy: Option<&str>, outcome| {
+            let journal = Journal::open(runs.path(), name).unwrap();
+            if let Some(policy) = policy {
+                let definition = MemberDefinition {
+                    restart_policy: policy.to_owned(),
+                    ..MemberDefinition::default()
+                };
+                journal.keep_definition(&definition).unwrap();
+            }
+            Run {
+                folder: journal.directory().to_owned(),
+                outcome,
+                ..Run::default()
+            }
+        };
+        let now = run("now", None, None);
+        let refused = run("refused", None, Some(Outcome::Refused));
+        let withdrawn = run("withdrawn", Some("always"), Some(Outcome::Withdrawn));
+        let replaced = run("replaced", Some("on-failure"), Some(Outcome::Replaced));
+        let policy = |runs: &[&Run]| Some(left_stopped(runs.iter().copied())?.restart_policy);
+        let all = [&now, &refused, &withdrawn, &replaced];
+        assert_eq!(policy(&all).as_deref(), Some("always"));
+        assert_eq!(policy(&[&now, &replaced, &withdrawn]), None);
+    }
+}

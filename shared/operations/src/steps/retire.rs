@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps that take a member out of the cluster.
+
+use std::rc::Rc;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::retry::Retry;
+use diagnosis::model::{Alarm, AlarmKind, MemberId};
+use diagnosis::view::ClusterView;
+use engine::journal::Event;
+use engine::{Context, Failure, Step, StepId, StepText};
+use node::view::{NodeView, RuntimeState};
+use node::{MemberManager, NodeStep};
+
+use super::{OnCluster, OnMember};
+
+/// How long a removal is repeated if its response is lost or etcd rejects it.
+const REMOVAL_SECONDS: u32 = 15;
+
+/// Stops the member, keeps it from restarting, and locks its database.
+#[derive(Clone)]
+pub struct Stop {
+    pub node: Rc<dyn MemberManager>,
+}
+
+fn stays_down(view: &NodeView) -> bool {
+    matches!(view.runtime, RuntimeState::Stopped | RuntimeState::Absent) && !view.restarts_by_itself
+}
+
+impl Stop {
+    async fn stop(&self, operation: &mut impl OnMember) -> Result<(), Failure> {
+        operation.context().may_change().await?;
+        self.node.stop().await?;
+        operation.observe_again(false).await
+    }
+}
+
+#[async_trait(?Send)]
+impl<O: OnMember> Step<O> for Stop {
+    fn id(&self) -> StepId {
+        StepId::Stop
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        let data = &operation.view().data;
+        let is_held = data.locked_by_us || data.in_container_layer || !data.member_present;
+        operation.runs_successor() || (stays_down(operation.view()) && is_held)
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let view = operation.view();
+        let effect = format!(
+            "Stop {} ({}), prevent it from restarting, and lock its database.",
+            view.place, view.runtime_text
+        );
+        StepText::new(effect, self.node.commands(NodeStep::Stop))
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        // During the snapshot, the member may have recovered, or another one may have failed.
+        operation.recheck().await?;
+        // Another process of this run may also have got further while this one waited for the lock.
+        match self.is_done(operation) {
+            true => Ok(()),
+            false => self.stop(operation).await,
+        }
+    }
+}
+
+/// Removes entries from the member list.
+pub struct RemoveMembers {
+    /// The earlier step that stopped the member, which must still hold.
+    pub after: Option<Stop>,
+}
+
+#[async_trait(?Send)]
+impl<O: OnMember> Step<O> for RemoveMembers {
+    fn id(&self) -> StepId {
+        StepId::Remove
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        operation.removals().is_empty()
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let (candidate, ids) = (operation.candidate(), operation.removals());
+        let members = ids.iter().filter_map(|id| candidate.view.member(*id));
+        let names: Vec<_> = members
+            .map(|m| format!("{} ({})", m.label(), m.id()))
+            .collect();
+        let effect = format!(
+            "Repeat the checks, then remove {}. This cannot be rolled back.",
+            names.join(" and ")
+        );
+        let command = |id| candidate.etcdctl(&format!("member remove {id}"));
+        StepText::new(effect, ids.iter().map(command))
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        operation.recheck().await?;
+        // Somebody may have started the member again, or the helper that held its database may be gone.
+        if let Some(stop) = self.after.as_ref().filter(|stop| !stop.is_done(operation)) {
+            stop.stop(operation).await?;
+            if !stays_down(operation.view()) {
+                let error = ShownError::failed(format!(
+                    "{} was stopped twice, but something keeps restarting it",
+                    operation.view().place
+                ));
+                let hint = "Find and stop whatever restarts it (a service, a script, Compose or \
+                            Swarm), then resume.";
+                return Err(error.hinted(hint).into());
+            }
+        }
+        for id in operation.removals() {
+            remove_member(operation, id).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Only the current member list decides whether a removal worked, because the response can be lost.
+pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Result<(), Failure> {
+    let mut retry = Retry::for_seconds(REMOVAL_SECONDS);
+    loop {
+        let context = operation.context();
+        context.may_change().await?;
+        let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
+        let error = match context.current_list().await {
+            Ok(list) if list.iter().all(|member| member.id != id) => {
+                return operation.observe(false).await;
+            }
+            Ok(_) => response.err().unwrap_or_else(|| {
+                ShownError::failed(format!("member {id} is still listed after its removal"))
+            }),
+            Err(error) => error,
+        };
+        if !retry.again() {
+            return Err(error.into());
+        }
+        context.pause().await?;
+    }
+}
+
+/// The alarms of removed members. An alarm without a member (id 0) may concern any member.
+pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
+    let mut alarms = view.alarms();
+    alarms.retain(|alarm| {
+        view.observation.has_current_list()
+            && alarm.member_id.0 != 0
+            && view.member(alarm.member_id).is_none()
+            && alarm.kind != AlarmKind::Other
+    });
+    alarms
+}
+
+/// An alarm outlives the member that raised it, and blocks every write. Returns whether there was one.
+pub async fn disarm_stale_alarms(operation: &impl OnCluster) -> Result<bool, Failure> {
+    let (context, stale) = (
+        operation.context(),
+        stale_alarms(&operation.candidate().view),
+    );
+    for alarm in &stale {
+        context.may_change().await?;
+        context.survivor().await?.disarm(*alarm).await?;
+        let (kind, id) = (alarm.kind, alarm.member_id);
+        context.write(Event::Disarmed { id })?;
+        context.note(&format!(
+            "disarmed the {kind} alarm of the removed member {id}"
+        ));
+    }
+    Ok(!stale.is_empty())
+}
+
+/// Renames the member's data, and moves it to `--aside-dir` if that is given.
+pub struct SetAside {
+    pub node: Rc<dyn MemberManager>,
+    /// The timestamp in the new names.
+    pub stamp: String,
+}
+
+#[async_trait(?Send)]
+impl<O: OnMember> Step<O> for SetAside {
+    fn id(&self) -> StepId {
+        StepId::SetAside
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        let data = &operation.view().data;
+        data.in_container_layer
+            || (!data.member_present && !data.wal_present && !data.waits_to_leave(&self.stamp))
+            || operation.has_successor_data()
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let (view, stamp) = (operation.view(), &self.stamp);
+        let paths = view.data.paths_on_node.join(" and ");
+        let effect = match &view.data.aside {
+            None => format!(
+                "Rename {paths}. The old data ({} MB) stays on the node until you run cleanup.",
+                view.data.disk_bytes / 1_000_000
+            ),
+            Some(aside) => format!(
+                "Copy {paths} to \"{}\" ({} MB) and verify the copy. Then delete the original, \
+                 which frees {} MB.",
+                aside.folder,
+                aside.takes_bytes / 1_000_000,
+                aside.frees_bytes / 1_000_000
+            ),
+        };
+        StepText::new(
+            effect,
+            self.node.commands(NodeStep::SetAside { view, stamp }),
+        )
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        let context = operation.context();
+        context.may_change().await?;
+        for (from, to) in self.node.set_aside(&self.stamp).await? {
+            context.write(Event::SetAside { from, to })?;
+        }
+        if context.options.aside_dir.is_some() {
+            self.move_away(context).await?;
+            // If the disk was full, it has space for these files only now.
+            self.node.lock(&context.holder).await?;
+            if let Some(record) = operation
+                .definition()
+                .and_then(|saved| operation.record(saved))
+            {
+                self.node.record(&record).await?;
+            }
+        }
+        operation.observe_again(false).await
+    }
+}
+
+impl SetAside {
+    async fn move_away(&self, context: &Context) -> Result<(), Failure> {
+        let progress = context.progress("copying the old data", Some(0));
+        let watch = |done, all| {
+            progress.set_length(all);
+            progress.set_position(done);
+            !context.stop.is_set()
+        };
+        for (from, to) in self.node.copy_away(&self.stamp, &watch).await? {
+            context.write(Event::Copied { from, to })?;
+        }
+        // The lock may have been lost during a long copy.
+        context.may_change().await?;
+        Ok(self.node.remove_copied(&self.stamp).await?)
+    }
+}

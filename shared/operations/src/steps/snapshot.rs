@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Saves and verifies a snapshot on this machine.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::shell::quote;
+use cli::system::{free_bytes, make_private_folder, private_file};
+use cluster::etcd::EtcdClient;
+use diagnosis::model::{Refusal, RefusalId};
+use engine::journal::Event;
+use engine::{Context, Failure, Step, StepId, StepText, refuse};
+use etcd_files::{CheckOptions, DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_file};
+
+use super::OnCluster;
+
+/// How long a member may take to send the next part of the stream.
+const PART_DEADLINE: Duration = Duration::from_secs(120);
+const MB: u64 = 1_000_000;
+
+/// Takes a snapshot of the most advanced healthy member.
+pub struct Snapshot {
+    /// The timestamp in the file name.
+    pub stamp: String,
+}
+
+impl Snapshot {
+    fn path(&self, context: &Context) -> PathBuf {
+        let name = format!("etcd-{}-{}.db", context.run().cluster, self.stamp);
+        context.options.snapshot_dir().join(name)
+    }
+}
+
+#[async_trait(?Send)]
+impl<O: OnCluster> Step<O> for Snapshot {
+    fn id(&self) -> StepId {
+        StepId::Snapshot
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, operation: &O) -> bool {
+        operation.context().run().snapshot.is_some()
+    }
+
+    fn describe(&self, operation: &O) -> StepText {
+        let (candidate, path) = (operation.candidate(), self.path(operation.context()));
+        let Some(source) = candidate.most_advanced() else {
+            return StepText::default();
+        };
+        let effect = format!(
+            "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every page.",
+            source.label(),
+            path.display(),
+            source.database_bytes() / MB
+        );
+        StepText::new(
+            effect,
+            candidate.view.commands().snapshot(Some(source.id()), &path),
+        )
+    }
+
+    async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        let (context, candidate) = (operation.context(), operation.candidate());
+        let source = candidate.most_advanced();
+        let source = source.ok_or_else(|| context.no_survivor())?;
+        let (path, directory) = (self.path(context), context.options.snapshot_dir());
+        make_private_folder(&directory).map_err(|error| unwritable(&directory, &error))?;
+        // The name depends only on the run, so that a file which a killed process left is removed.
+        let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
+        let _ = fs::remove_file(&partial);
+        check_space(&directory, source.database_bytes())?;
+        let from = source.label().to_owned();
+        let client = context.cluster.client(source.endpoint()).await;
+        let client = client.map_err(|error| failed(&from, &error.into()))?;
+        let saved = save_snapshot(context, &client, &from, &partial, &path).await?;
+        Ok(context.write(Event::Snapshot {
+            path: path.display().to_string(),
+            sha256: saved.sum.trailer.computed_sha256,
+            bytes: saved.sum.bytes,
+            from,
+            check_ms: u64::try_from(saved.check_time.as_millis()).unwrap_or(u64::MAX),
+        })?)
+    }
+}
+
+pub struct SavedSnapshot {
+    pub sum: SnapshotSum,
+    pub report: DbReport,
+    pub check_time: Duration,
+}
+
+/// Streams the snapshot of the member `from` to `partial`, and renames that to `path` once its
+/// checksum and pages are verified. A damaged snapshot stays at `partial`, so that it can be examined.
+pub async fn save_snapshot(
+    context: &Context,
+    client: &EtcdClient,
+    from: &str,
+    partial: &Path,
+    path: &Path,
+) -> Result<SavedSnapshot, Failure> {
+    let sum = stream(context, client, partial).await.map_err(|failure| {
+        let _ = fs::remove_file(partial);
+        match failure {
+            Failure::Failed(error) => failed(from, &error),
+            other => other,
+        }
+    })?;
+    let (_progress, began) = (
+        context.progress("checking the snapshot", None),
+        Instant::now(),
+    );
+    let copy = partial.to_owned();
+    let check = move || check_file(&copy, CheckOptions::default(), &|_| {});
+    let report = tokio::task::spawn_blocking(check).await;
+    let report =
+        report.map_err(|error| Failure::failed(format!("the check was aborted: {error}")))?;
+    let report = report.map_err(ShownError::from)?;
+    if !sum.trailer.matches() || !matches!(report.verdict, Verdict::Sound | Verdict::Warning) {
+        return refuse(damaged(from, partial, &report));
+    }
+    fs::rename(partial, path).map_err(|error| unwritable(path, &error))?;
+    Ok(SavedSnapshot {
+        sum,
+        report,
+        check_time: began.elapsed(),
+    })
+}
+
+async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<SnapshotSum, Failure> {
+    let mut stream = client.with_timeout(PART_DEADLINE).snapshot().await?;
+    let file = private_file()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(to);
+    let mut file = file.map_err(|error| unwritable(to, &error))?;
+    let progress = context.progress("saving the snapshot", Some(0));
+    let mut verifier = SnapshotVerifier::default();
+    while let Some((bytes, remaining)) = stream.next().await? {
+        context.check_stop()?;
+        verifier.push(&bytes);
+        file.write_all(&bytes)
+            .map_err(|error| unwritable(to, &error))?;
+        progress.set_length(progress.position() + bytes.len() as u64 + remaining);
+        progress.inc(bytes.len() as u64);
+    }
+    // On a slow disk this takes longer than the lock's lease lasts, so it must not block the renewal.
+    let synced = tokio::task::spawn_blocking(move || file.sync_all()).await;
+    let synced = synced.map_err(io::Error::from).and_then(|result| result);
+    synced.map_err(|error| unwritable(to, &error))?;
+    verifier
+        .finish()
+        .map_err(|error| Failure::failed(error.to_string()))
+}
+
+/// If the free space is unknown, a full disk fails the write, which also comes before any change.
+fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
+    let free = free_bytes(directory).map_err(|error| unwritable(directory, &error))?;
+    let Some(free) = free.filter(|free| *free <= needed.saturating_add(16 * MB)) else {
+        return Ok(());
+    };
+    refuse(Refusal::new(
+        RefusalId::SnapshotNoRoom,
+        format!(
+            "{} MB are free in \"{}\", the snapshot takes about {} MB",
+            free / MB,
+            directory.display(),
+            needed / MB
+        ),
+        format!(
+            "Choose a directory with more space with `--snapshot-dir DIRECTORY`{}.",
+            older_snapshots(directory)
+        ),
+    ))
+}
+
+fn older_snapshots(directory: &Path) -> String {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let sizes = entries.filter_map(|entry| {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_ours =
+            name.starts_with("etcd-") && (name.ends_with(".db") || name.ends_with(".part"));
+        is_ours.then(|| entry.metadata().map_or(0, |file| file.len()))
+    });
+    match sizes.collect::<Vec<_>>().as_slice() {
+        [] => String::new(),
+        sizes => format!(
+            ", or delete some of the {} older snapshots there ({} MB)",
+            sizes.len(),
+            sizes.iter().sum::<u64>() / MB
+        ),
+    }
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::Refused(vec![Refusal::new(
+        RefusalId::SnapshotFailed,
+        format!("cannot write \"{}\": {error}", path.display()),
+        "Choose a writable directory with `--snapshot-dir DIRECTORY`.",
+    )])
+}
+
+fn failed(from: &str, error: &ShownError) -> Failure {
+    Failure::Refused(vec![Refusal::new(
+        RefusalId::SnapshotFailed,
+        format!("the snapshot of \"{from}\" failed: {}", error.message()),
+        "Check that member with `kubectl etcd-health`, then try again.",
+    )])
+}
+
+fn damaged(from: &str, partial: &Path, report: &DbReport) -> Refusal {
+    let kinds: Vec<_> = report.fault_counts.keys().cloned().collect();
+    let what = match kinds.is_empty() {
+        true => report.verdict.word().to_owned(),
+        false => kinds.join(", "),
+    };
+    let command = format!(
+        "kubectl etcd-health db {}",
+        quote(&partial.to_string_lossy())
+    );
+    Refusal::new(
+        RefusalId::SnapshotDamaged,
+        format!("the snapshot of \"{from}\" failed its check: {what}"),
+        "That member's database may also be corrupt. This command shows the details.",
+    )
+    .with([command])
+}

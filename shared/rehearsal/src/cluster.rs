@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use cluster::access::args::{AccessArgs, DockerHostArg};
+use cluster::access::{Disposable, Environment, Login, Origin, Settings};
+use containers::docker::Engine;
+use diagnosis::model::Via;
+
+use super::error::RehearsalError;
+use super::{names, request};
+use engine::Cluster;
+
+/// How long the members may take to form a cluster; a large restored one reads its database first.
+const PATIENCE: Duration = Duration::from_secs(120);
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// Ports of 127.0.0.1 that nothing listens on now.
+pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
+    let listeners: Vec<TcpListener> = (0..count)
+        .map(|_| TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<_, _>>()?;
+    // All are held until the last is known: no two are the same.
+    listeners
+        .iter()
+        .map(|listener| listener.local_addr().map(|address| address.port()))
+        .collect()
+}
+
+/// How the members are reached.
+///
+/// # Errors
+/// Never in practice: there is nothing to merge.
+pub fn settings(
+    id: &str,
+    engine: DockerHostArg,
+    ports: &[u16],
+    login: Option<Login>,
+) -> Result<Settings, ShownError> {
+    let bare = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
+    let numbers = 1..=ports.len();
+    let by_host: BTreeMap<String, u16> = numbers
+        .clone()
+        .map(|number| names::member(id, number))
+        .zip(ports.iter().copied())
+        .collect();
+    Ok(Settings {
+        endpoints: numbers
+            .map(|number| request::client_url(id, number))
+            .collect(),
+        endpoints_origin: Origin::Flag,
+        docker_hosts: vec![engine],
+        docker_origin: Origin::Flag,
+        login,
+        via: Some(Via::Endpoints),
+        disposable: Some(Disposable {
+            label: names::label(id),
+            ports: by_host,
+        }),
+        ..bare
+    })
+}
+
+/// Makes the network and the members' volumes.
+pub(crate) async fn make_room(
+    engine: &Engine,
+    id: &str,
+    members: usize,
+) -> Result<(), RehearsalError> {
+    let label = (names::LABEL, id);
+    engine.create_network(&names::network(id), label).await?;
+    for number in 1..=members {
+        engine
+            .create_volume(&names::member(id, number), label)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Makes and starts the members.
+pub async fn start(
+    engine: &Engine,
+    id: &str,
+    image: &str,
+    ports: &[u16],
+    flags: &[(String, String)],
+) -> Result<(), RehearsalError> {
+    for (number, port) in (1..).zip(ports) {
+        let member = request::Member {
+            id,
+            number,
+            count: ports.len(),
+            port: *port,
+            image,
+            flags,
+        };
+        let name = names::member(id, number);
+        engine
+            .create_container(Some(&name), &member.request())
+            .await?;
+        engine.start_container(&name).await?;
+    }
+    Ok(())
+}
+
+/// Waits until every member answers a linearizable read.
+pub async fn wait_healthy(
+    engine: &Engine,
+    id: &str,
+    settings: &Settings,
+    members: usize,
+) -> Result<(), RehearsalError> {
+    let begun = Instant::now();
+    loop {
+        let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
+        let healthy = match cluster.observe_fully().await {
+            Ok(observation) => observation
+                .members
+                .iter()
+                .filter(|member| {
+                    member.linearizable_read.value().is_some() && member.status.value().is_some()
+                })
+                .count(),
+            // Nobody answers yet.
+            Err(_) => 0,
+        };
+        if healthy == members {
+            return Ok(());
+        }
+        if begun.elapsed() > PATIENCE {
+            return Err(RehearsalError::NotUp {
+                seconds: PATIENCE.as_secs(),
+                why: last_words(engine, id, healthy, members).await,
+            });
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn last_words(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
+    let mut why = format!("{healthy} of {members} members answer");
+    for number in 1..=members {
+        let name = names::member(id, number);
+        let lines = engine.logs_tail(&name, 1, None).await.unwrap_or_default();
+        if let Some(line) = lines.last() {
+            why.push_str(&format!("; {name} said last: {}", line.text));
+        }
+    }
+    why
+}

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::ShownError;
+use diagnosis::model::{EtcdConfig, Observation, Version};
+
+use engine::target;
+
+/// Members of a cluster that nothing else is said of.
+const USUAL_MEMBERS: usize = 3;
+
+/// What the disposable cluster is to be like.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterSpec {
+    /// How many members.
+    pub members: usize,
+    /// Which of them is replaced, from 0.
+    pub target: usize,
+    /// The real member that it stands for.
+    pub stands_for: Option<String>,
+    /// The real cluster's etcd version.
+    pub version: Option<Version>,
+    /// The image that the real member runs.
+    pub image: Option<String>,
+    /// etcd's flags of the real member that say how it works, and not who or where it is.
+    pub flags: Vec<(String, String)>,
+}
+
+impl Default for ClusterSpec {
+    fn default() -> Self {
+        Self {
+            members: USUAL_MEMBERS,
+            target: 1,
+            stands_for: None,
+            version: None,
+            image: None,
+            flags: Vec::new(),
+        }
+    }
+}
+
+/// The flags that come along: timing, sizes, compaction, checks, logs. Names, addresses, files and
+/// certificates are the disposable cluster's own.
+const LIKE: &[&str] = &[
+    "heartbeat-interval",
+    "election-timeout",
+    "initial-election-tick-advance",
+    "pre-vote",
+    "snapshot-count",
+    "max-snapshots",
+    "max-wals",
+    "quota-backend-bytes",
+    "max-request-bytes",
+    "max-txn-ops",
+    "auto-compaction-mode",
+    "auto-compaction-retention",
+    "backend-batch-interval",
+    "backend-batch-limit",
+    "backend-bbolt-freelist-type",
+    "strict-reconfig-check",
+    "enable-v2",
+    "grpc-keepalive-min-time",
+    "grpc-keepalive-interval",
+    "grpc-keepalive-timeout",
+    "logger",
+    "log-level",
+    "log-format",
+    "experimental-initial-corrupt-check",
+    "experimental-corrupt-check-time",
+    "experimental-compact-hash-check-enabled",
+    "experimental-compact-hash-check-time",
+    "experimental-watch-progress-notify-interval",
+    "experimental-bootstrap-defrag-threshold-megabytes",
+    "experimental-snapshot-catchup-entries",
+    "feature-gates",
+    "snapshot-catchup-entries",
+    "corrupt-check-time",
+    "compact-hash-check-time",
+    "watch-progress-notify-interval",
+    "bootstrap-defrag-threshold-megabytes",
+];
+
+impl ClusterSpec {
+    /// Like the cluster that was observed; `name` is the member that is to be replaced there.
+    ///
+    /// # Errors
+    /// `name` means no member.
+    pub fn of(observation: &Observation, name: Option<&str>) -> Result<Self, ShownError> {
+        let voters: Vec<_> = observation
+            .members
+            .iter()
+            .filter(|member| {
+                member
+                    .listed
+                    .as_ref()
+                    .is_some_and(|listed| !listed.is_learner)
+            })
+            .collect();
+        let usual = Self::default();
+        let members = if voters.is_empty() {
+            usual.members
+        } else {
+            voters.len()
+        };
+        let found = name
+            .map(|name| target::find(observation, name, false))
+            .transpose()?;
+        let place = found.as_ref().and_then(|found| {
+            voters.iter().position(|member| {
+                member.listed.as_ref().is_some_and(|listed| {
+                    listed.name == found.target.name
+                        || listed
+                            .peer_urls
+                            .iter()
+                            .any(|url| found.target.peer_urls.contains(url))
+                })
+            })
+        });
+        let process = found
+            .as_ref()
+            .and_then(|found| found.process.as_ref())
+            .or_else(|| {
+                let mut all = voters.iter().filter_map(|member| member.process.as_ref());
+                all.next()
+            });
+        Ok(Self {
+            members,
+            target: place.unwrap_or(usual.target.min(members - 1)),
+            stands_for: found.as_ref().map(|found| found.target.name.clone()),
+            version: voters
+                .iter()
+                .filter_map(|member| member.status.value()?.version.parse().ok())
+                .max(),
+            image: process.and_then(|process| process.image.clone()),
+            flags: process.map(|p| like(&p.config)).unwrap_or_default(),
+        })
+    }
+}
+
+fn like(config: &EtcdConfig) -> Vec<(String, String)> {
+    LIKE.iter()
+        .filter_map(|flag| Some(((*flag).to_owned(), config.get(flag)?.to_owned())))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn how_it_works_comes_along_and_who_it_is_does_not() {
+        let config = EtcdConfig::from_command(
+            [
+                "--name=a",
+                "--data-dir=/x",
+                "--election-timeout=5000",
+                "--cert-file=/c",
+                "--force-new-cluster",
+                "--quota-backend-bytes=6442450944",
+                "--discovery=https://x",
+            ],
+            [],
+        );
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        assert_eq!(
+            like(&config),
+            [
+                pair("election-timeout", "5000"),
+                pair("quota-backend-bytes", "6442450944")
+            ]
+        );
+    }
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use cli::output::Printer;
+use containers::docker::{Engine, EngineError};
+use diagnosis::model::Version;
+
+use super::cluster_spec::ClusterSpec;
+use super::error::RehearsalError;
+use super::once::once;
+use super::request;
+
+/// etcd's own image, where neither a cluster nor the user names one
+/// (etcd-io/etcd, release notes of each release: "quay.io/coreos/etcd").
+pub const DEFAULT_IMAGE: &str = "quay.io/coreos/etcd:v3.5.30";
+
+/// `etcd --version` takes milliseconds, a container's start on a busy laptop does not.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// What the user said of the image.
+#[derive(Clone, Debug, Default)]
+pub struct ImageChoice {
+    /// This one and no other.
+    pub image: Option<String>,
+    /// It may be pulled.
+    pub pull: bool,
+}
+
+/// Finds the image on the engine (or pulls it, where that is allowed) and asks its etcd's version.
+///
+/// # Errors
+/// It is not there, or it holds no etcd.
+pub async fn choose_image(
+    engine: &Engine,
+    choice: &ImageChoice,
+    like: &ClusterSpec,
+    id: &str,
+    printer: Printer,
+) -> Result<(String, Version), RehearsalError> {
+    let image = wanted(choice, like);
+    match engine.inspect_image(&image).await {
+        Ok(_) => {}
+        Err(EngineError::NotFound { .. }) if choice.pull => {
+            let text = format!("pulling {image}");
+            printer.note(&text);
+            let progress = printer.progress(&text, None);
+            let pulled = engine.pull_image(&image).await;
+            progress.finish_and_clear();
+            pulled?;
+        }
+        Err(EngineError::NotFound { .. }) => {
+            return Err(RehearsalError::NoImage {
+                image,
+                host: engine.host().to_owned(),
+            });
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let asked = request::once(id, &image, &["etcd", "--version"], &[]);
+    let said = once(engine, &asked, DEADLINE, async |_| Ok(())).await;
+    let text = match said {
+        Ok(said) => said.text,
+        // A missing program is a start that the engine refuses.
+        Err(RehearsalError::Engine(
+            EngineError::Api { message, .. } | EngineError::NotFound { message },
+        )) => message,
+        Err(error) => return Err(error),
+    };
+    let version = text
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("etcd Version:"))
+        .and_then(|version| version.trim().parse().ok());
+    match version {
+        Some(version) => Ok((image, version)),
+        None => Err(RehearsalError::NoEtcd {
+            image,
+            said: text.lines().last().unwrap_or("nothing").to_owned(),
+        }),
+    }
+}
+
+fn wanted(choice: &ImageChoice, like: &ClusterSpec) -> String {
+    let by_version = || {
+        let version = like.version?;
+        Some(format!("quay.io/coreos/etcd:v{version}"))
+    };
+    choice
+        .image
+        .clone()
+        .or_else(|| like.image.clone())
+        .or_else(by_version)
+        .unwrap_or_else(|| DEFAULT_IMAGE.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_word_comes_before_the_clusters_and_that_before_the_default() {
+        let given = ImageChoice {
+            image: Some("mine:1".to_owned()),
+            pull: false,
+        };
+        let none = ImageChoice::default();
+        let mut like = ClusterSpec::default();
+        assert_eq!(wanted(&none, &like), DEFAULT_IMAGE);
+        like.version = Some(Version::new(3, 5, 16));
+        assert_eq!(wanted(&none, &like), "quay.io/coreos/etcd:v3.5.16");
+        like.image = Some("rancher/mirrored-coreos-etcd:v3.4.15".to_owned());
+        assert_eq!(wanted(&none, &like), "rancher/mirrored-coreos-etcd:v3.4.15");
+        assert_eq!(wanted(&given, &like), "mine:1");
+    }
+}

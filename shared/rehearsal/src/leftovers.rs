@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use containers::docker::{Engine, EngineError, ListFilter};
+use serde_json::Value;
+
+use super::directory::{self, Mark};
+use super::names;
+
+/// Other rehearsals on an engine, by what is known of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    /// Their process ended without removing them.
+    pub ended: Vec<String>,
+    /// Kept on purpose.
+    pub kept: Vec<String>,
+    /// Begun by somebody else: whether they go on cannot be told from here.
+    pub unknown: Vec<String>,
+}
+
+/// Looks for other rehearsals on the engine and in the folder of this user's.
+///
+/// # Errors
+/// The engine could not be asked.
+pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, EngineError> {
+    let mut ids: BTreeSet<String> = directory::known(root, engine.host()).into_iter().collect();
+    let id = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
+    let filter = ListFilter {
+        all: true,
+        filters: vec![("label".to_owned(), names::LABEL.to_owned())],
+    };
+    let mut labelled = engine.list_containers(&filter).await?;
+    labelled.extend(engine.networks_with(names::LABEL).await?);
+    labelled.extend(engine.volumes_with(names::LABEL).await?);
+    ids.extend(labelled.iter().filter_map(|entry| id(&entry["Labels"])));
+    let mut found = Leftovers::default();
+    for id in ids {
+        match directory::mark(root, &id) {
+            Mark::GoesOn => {}
+            Mark::Kept => found.kept.push(id),
+            Mark::LeftOver => found.ended.push(id),
+            Mark::Unknown => found.unknown.push(id),
+        }
+    }
+    Ok(found)
+}

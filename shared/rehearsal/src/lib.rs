@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Creates and damages a disposable cluster in Docker, on which an operation can be rehearsed.
+
+mod cleanup;
+mod cluster;
+mod cluster_spec;
+mod damage;
+mod directory;
+mod docker;
+mod error;
+mod fault;
+mod fill;
+mod image;
+mod leftovers;
+mod names;
+mod once;
+mod rehearsal;
+mod report;
+mod request;
+mod restore;
+mod tar_file;
+mod timings;
+
+pub use cleanup::{Removed, remove, remove_by_hand, stay_down};
+pub use cluster_spec::ClusterSpec;
+pub use directory::{Directory, rehearsals_directory};
+pub use docker::local_engine;
+pub use error::RehearsalError;
+pub use image::{DEFAULT_IMAGE, ImageChoice, choose_image};
+pub use leftovers::{Leftovers, leftovers};
+pub use names::new_id;
+pub use rehearsal::{Rehearsal, RehearsalOptions};
+pub use report::{REPORT_SCHEMA, Report, StepTime};

@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use ::cluster::access::args::DockerHostArg;
+use ::cluster::access::{Login, Settings};
+use base::error::ShownError;
+use cli::output::Printer;
+use containers::docker::Engine;
+use diagnosis::model::Version;
+
+use super::cluster_spec::ClusterSpec;
+use super::directory::Directory;
+use super::error::RehearsalError;
+use super::image::{ImageChoice, choose_image};
+use super::report::{REPORT_SCHEMA, Report};
+use super::timings::timings;
+use super::{cluster, fault, fill, names, restore};
+use engine::Cluster;
+use engine::journal::{Run, parse};
+use engine::{Choices, Environment, Options};
+
+/// What the user wants of the rehearsal.
+#[derive(Clone, Debug, Default)]
+pub struct RehearsalOptions {
+    /// The image.
+    pub image: ImageChoice,
+    /// A snapshot to load.
+    pub snapshot: Option<PathBuf>,
+    /// etcd's user, where the snapshot brings authentication.
+    pub login: Option<Login>,
+    /// A helper program to use instead of the embedded one.
+    pub helper_binary: Option<PathBuf>,
+    /// Add a voter even where a learner could be.
+    pub no_learner: bool,
+    /// Break a majority of the members instead of one.
+    pub lost_quorum: bool,
+    /// How long to wait for the new member to be in sync.
+    pub wait: Duration,
+}
+
+/// A cluster of our own making with one broken member.
+pub struct Rehearsal {
+    id: String,
+    engine: Engine,
+    folder: PathBuf,
+    like: ClusterSpec,
+    options: RehearsalOptions,
+    image: String,
+    version: Version,
+    settings: Settings,
+    database_bytes: u64,
+    preparation: Duration,
+    /// The keys that were written while the members were being broken.
+    acknowledged: Vec<Vec<u8>>,
+}
+
+impl Rehearsal {
+    /// Makes the cluster, fills it, and breaks a member. What was made of it where this fails is
+    /// the caller's to [remove](super::remove).
+    ///
+    /// # Errors
+    /// It could not be made.
+    pub async fn prepare(
+        folder: &Directory,
+        id: &str,
+        on: (&Engine, DockerHostArg),
+        mut like: ClusterSpec,
+        options: RehearsalOptions,
+        printer: Printer,
+    ) -> Result<Self, ShownError> {
+        let (engine, address) = on;
+        let (image, version) = choose_image(engine, &options.image, &like, id, printer).await?;
+        if let Some(real) = like.version
+            && real.minor_pair() != version.minor_pair()
+        {
+            printer.warning(&format!(
+                "the real cluster runs etcd {real}, the rehearsal {version}: its flags are left out, because another version may not know them"
+            ));
+            like.flags.clear();
+        }
+        like.flags.retain(|(flag, _)| {
+            diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
+        });
+        let begun = Instant::now();
+        let members = like.members;
+        printer.note(&format!(
+            "creating a cluster of {members} members of etcd {version} ({image}) on {}",
+            engine.host()
+        ));
+        let ports = cluster::free_ports(members).map_err(|error| {
+            ShownError::failed("no free port on 127.0.0.1 was found").caused_by(error)
+        })?;
+        let settings = cluster::settings(id, address, &ports, options.login.clone())?;
+        cluster::make_room(engine, id, members).await?;
+        if let Some(snapshot) = &options.snapshot {
+            printer.note(&format!("loading the snapshot \"{}\"", snapshot.display()));
+            restore::restore(engine, id, &image, members, snapshot).await?;
+        }
+        cluster::start(engine, id, &image, &ports, &like.flags).await?;
+        cluster::wait_healthy(engine, id, &settings, members).await?;
+        let client = client(&settings).await?;
+        fill::fill(&client).await?;
+        let broken = if options.lost_quorum {
+            members.div_ceil(2)
+        } else {
+            1
+        };
+        let damage = async {
+            let mut database_bytes = 0;
+            for offset in 0..broken {
+                let target = names::member(id, (like.target + offset) % members + 1);
+                printer.note(&format!("breaking \"{target}\": {}", fault::WHAT));
+                database_bytes = fault::break_member(engine, &target, folder.path()).await?;
+            }
+            Ok::<_, RehearsalError>(database_bytes)
+        };
+        let mut acknowledged = Vec::new();
+        let database_bytes = tokio::select! {
+        bytes = damage => bytes?,
+        never = fill::keep_writing(&client, &mut acknowledged), if options.lost_quorum => match never {},
+        };
+        Ok(Self {
+            id: id.to_owned(),
+            engine: engine.clone(),
+            folder: folder.path().to_owned(),
+            like,
+            options,
+            image,
+            version,
+            settings,
+            database_bytes,
+            preparation: begun.elapsed(),
+            acknowledged,
+        })
+    }
+
+    /// The member that is to be replaced.
+    pub fn member(&self) -> String {
+        names::member(&self.id, self.like.target + 1)
+    }
+
+    /// How an operation reaches this cluster, and where it keeps its files.
+    pub fn environment(&self, printer: Printer) -> Environment {
+        let options = Options {
+            choices: Choices {
+                no_learner: self.options.no_learner,
+                helper_binary: self.options.helper_binary.clone(),
+                wait: Some(self.options.wait),
+                ..Choices::default()
+            },
+            runs: self.folder.join("runs"),
+            aside_dir: None,
+            access_flags: self.settings.flags.clone(),
+        };
+        Environment {
+            options,
+            settings: self.settings.clone(),
+            printer,
+            backend: std::rc::Rc::new(engine::Network),
+        }
+    }
+
+    /// Looks for every key whose write was acknowledged, and returns their number.
+    ///
+    /// # Errors
+    /// One is missing, or the cluster does not answer.
+    pub async fn verify_writes(&self) -> Result<usize, ShownError> {
+        fill::verify(&client(&self.settings).await?, &self.acknowledged).await
+    }
+
+    /// What it showed, by the journal of its replacement; `took` is the whole replacement.
+    ///
+    /// # Errors
+    /// The journal cannot be read.
+    pub fn report(&self, run: &Run, took: Duration) -> Result<Report, ShownError> {
+        let journal = run.folder.join(engine::journal::JOURNAL);
+        let text = std::fs::read_to_string(&journal).map_err(|error| RehearsalError::File {
+            path: journal.display().to_string(),
+            why: error.to_string(),
+        })?;
+        Ok(Report {
+            schema: REPORT_SCHEMA,
+            id: self.id.clone(),
+            engine: self.engine.host().to_owned(),
+            image: self.image.clone(),
+            etcd_version: self.version,
+            members: self.like.members,
+            member: self.member(),
+            stands_for: self.like.stands_for.clone(),
+            snapshot: self
+                .options
+                .snapshot
+                .as_ref()
+                .map(|path| path.display().to_string()),
+            database_bytes: self.database_bytes,
+            fault: fault::WHAT,
+            preparation_seconds: self.preparation.as_secs_f64(),
+            steps: timings(&parse(&text)),
+            replacement_seconds: took.as_secs_f64(),
+            old_id: run.old_id,
+            new_id: run.added,
+            kept: false,
+        })
+    }
+}
+
+async fn client(settings: &Settings) -> Result<::cluster::etcd::EtcdClient, ShownError> {
+    let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
+    let members = cluster.observe_fully().await?.members;
+    let endpoint = members.into_iter().find_map(|member| member.endpoint);
+    let endpoint =
+        endpoint.ok_or_else(|| ShownError::failed("the rehearsal's members have disappeared"))?;
+    Ok(cluster.client(&endpoint).await?)
+}

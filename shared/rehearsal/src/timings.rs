@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::report::StepTime;
+use engine::journal::{Entry, Event};
+
+/// What each step took, by the journal: from its beginning to its end.
+pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
+    let mut found = Vec::new();
+    let mut begun = None;
+    for entry in entries {
+        match &entry.event {
+            Event::Step { step, .. } => begun = Some((*step, entry.at)),
+            Event::Done { step, .. } => {
+                if let Some((_, at)) = begun.take().filter(|(known, _)| known == step) {
+                    found.push(StepTime {
+                        step: *step,
+                        seconds: entry.at.duration_since(at).as_secs_f64(),
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use engine::StepId;
+
+    #[test]
+    fn a_step_that_did_not_end_has_no_time() {
+        let entry = |second: u32, event| Entry {
+            at: format!("2026-11-25T10:00:{second:02}Z").parse().unwrap(),
+            event,
+        };
+        let step = |step| Event::Step { step, member: None };
+        let entries = [
+            entry(0, step(StepId::Lock)),
+            entry(
+                2,
+                Event::Done {
+                    step: StepId::Lock,
+                    member: None,
+                },
+            ),
+            entry(2, step(StepId::Stop)),
+        ];
+        let want = [StepTime {
+            step: StepId::Lock,
+            seconds: 2.0,
+        }];
+        assert_eq!(timings(&entries), want);
+    }
+}
