@@ -120,7 +120,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
     Some(Ok(match method {
         "Status" => wire::StatusResponse {
             header,
-            version: "3.5.21".to_owned(),
+            version: "3.5.30".to_owned(),
             db_size: 1_000_000,
             db_size_in_use: 1_000_000,
             leader: world.leader().unwrap_or_default().0,
@@ -128,6 +128,11 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
             raft_applied_index: 39,
             raft_term: 2,
             is_learner: entry.is_learner,
+            errors: world
+                .alarms
+                .iter()
+                .map(|alarm| format!("memberID:{} alarm:{} ", alarm.member_id.0, alarm.kind))
+                .collect(),
             ..Default::default()
         }
         .encode_to_vec(),

@@ -76,7 +76,7 @@ impl MemberManager for SimulatedNode {
             restarts_by_itself: node.restarts,
             restart_policy: policy(&node),
             settings: node.config(),
-            etcd_version: Some(Version::new(3, 5, 21)),
+            etcd_version: Some(Version::new(3, 5, 30)),
             data: DataView {
                 data_dir: DATA_DIR.to_owned(),
                 member_present: node.has(MEMBER_DIR),
@@ -249,7 +249,7 @@ impl Machine for SimulatedNode {
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
         let stdout = match *arguments {
             ["exec", .., "--help"] => "--bump-revision",
-            ["exec", .., "version"] => "etcdutl version: 3.5.21",
+            ["exec", .., "version"] => "etcdutl version: 3.5.30",
             ["data-end" | "mkdir" | "like", ..] => "",
             _ => self
                 .change::<_, io::Error>(|node| run_helper(node, arguments, input))

@@ -14,12 +14,12 @@ use proptest::test_runner::RngSeed;
 
 use super::fixtures::{incident, options};
 use crate::replace::refusals;
-use engine::target;
 use Fault::{
     Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
     Unreachable, Unstarted,
 };
 use Role::{Learner, Removed, Voter};
+use engine::target;
 use node::view::RuntimeState;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
