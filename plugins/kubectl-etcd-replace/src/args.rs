@@ -11,8 +11,10 @@ use clap::Args;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, parse_duration};
+use engine::command::Mode;
 use engine::interrupt::unless_stopped;
 use engine::journal::runs_directory;
+use engine::output::Format;
 use engine::{Choices, Environment, Network, Options};
 
 use crate::overrides::Overrides;
@@ -38,12 +40,63 @@ pub struct ReplaceArgs {
     /// Run this helper binary on the node instead of the built-in one
     #[arg(long, value_name = "FILE", help_heading = "Replacement")]
     pub helper_binary: Option<PathBuf>,
-    /// How long to wait for the new member to be in sync, such as 90s or 2h [default: 30m]
+    /// How long to wait for a member to be in sync, such as 90s or 2h [default: 30m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Replacement")]
     pub wait: Option<Duration>,
     /// Overrides.
     #[command(flatten)]
     pub overrides: Overrides,
+}
+
+/// The flags that decide how far a command goes.
+#[derive(Args, Clone, Debug)]
+pub struct ModeArgs {
+    /// Show the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short = 'y')]
+    pub yes: bool,
+    /// Output format of the report, or of the plan if nothing is changed
+    #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
+    pub output: Format,
+}
+
+impl ModeArgs {
+    pub fn mode(&self) -> Mode {
+        Mode {
+            dry_run: self.dry_run,
+            yes: self.yes,
+            output: self.output,
+        }
+    }
+}
+
+/// Hides and rejects the overrides and the flags of `node`, except for those in `kept`.
+pub fn only(kept: &'static [&'static str]) -> impl Fn(clap::Arg) -> clap::Arg {
+    move |argument| {
+        let id = argument.get_id().as_str();
+        let of_node = [
+            "aside_dir",
+            "also_remove",
+            "no_learner",
+            "trust_image_version",
+        ];
+        match (id.starts_with("even_if_") || of_node.contains(&id)) && !kept.contains(&id) {
+            true => rejected(argument),
+            false => argument,
+        }
+    }
+}
+
+pub fn rejected(argument: clap::Arg) -> clap::Arg {
+    let reason = "this flag does not apply to this command";
+    match argument.get_action().takes_values() {
+        true => argument.value_parser(move |_: &str| Err::<String, _>(reason)),
+        false => argument
+            .value_parser(move |value: &str| (value == "false").then_some(false).ok_or(reason)),
+    }
+    .hide(true)
 }
 
 impl ReplaceArgs {

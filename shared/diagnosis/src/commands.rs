@@ -52,6 +52,10 @@ impl Commands<'_> {
         self.ours("kubectl etcd-health")
     }
 
+    pub(crate) fn defrag_command(&self) -> String {
+        self.ours("kubectl etcd-replace defrag")
+    }
+
     /// The next health check. It uses ssh if the Kubernetes API showed no process, because repeating
     /// the same check would not reveal why a member is down.
     pub(crate) fn next_health_command(&self) -> String {

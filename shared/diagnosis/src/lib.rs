@@ -4,6 +4,7 @@
 
 pub mod blockers;
 mod commands;
+pub mod defrag;
 pub mod explain;
 pub mod model;
 pub mod recovery;

@@ -41,7 +41,9 @@ pub const IGNORES_SNAPSHOT_FILES: Releases = Releases(&[v3(7, 0)..v3(u32::MAX, 0
 pub(crate) const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);
 /// Defragmenting a member while it receives a snapshot can corrupt its data.
 pub(crate) const DEFRAG_RACES_SNAPSHOT: Releases =
-    Releases(&[v3(5, 0)..v3(5, 23), v3(6, 0)..v3(6, 5)]);
+    Releases(&[v3(4, 0)..v3(4, 38), v3(5, 0)..v3(5, 23), v3(6, 0)..v3(6, 5)]);
+/// A defragmentation can corrupt the data.
+pub(crate) const DEFRAG_CORRUPTS_DATA: Releases = Releases(&[v3(0, 0)..v3(4, 4)]);
 /// Panics at the next restart after any member was removed (etcd#13196).
 pub(crate) const PANICS_AFTER_REMOVAL: Releases = Releases(&[v3(5, 0)..v3(5, 1)]);
 /// Can panic at the next restart after a former learner was removed (etcd#20340).

@@ -117,15 +117,24 @@ impl Cluster {
 
     /// Discovers the members and their processes, and compares their data.
     pub async fn observe_fully(&self) -> Result<Observation, ShownError> {
-        self.discover(None).await
+        self.discover(None, true).await
     }
 
-    /// The same for only the cluster that responds at `seeds`.
+    /// The same without the comparison, for which every member reads its whole database.
+    pub async fn observe_without_hashes(&self) -> Result<Observation, ShownError> {
+        self.discover(None, false).await
+    }
+
+    /// Discovers and compares only the cluster that responds at `seeds`.
     pub async fn observe_at(&self, seeds: Vec<Endpoint>) -> Result<Observation, ShownError> {
-        self.discover(Some(seeds)).await
+        self.discover(Some(seeds), true).await
     }
 
-    async fn discover(&self, seeds: Option<Vec<Endpoint>>) -> Result<Observation, ShownError> {
+    async fn discover(
+        &self,
+        seeds: Option<Vec<Endpoint>>,
+        hashes: bool,
+    ) -> Result<Observation, ShownError> {
         let mut access = self.backend.access(self.settings.clone()).await?;
         if access.etcdctl.is_some() && self.settings.via.is_none() {
             // Without a certificate, health runs the pods' etcdctl. A snapshot and the lock need
@@ -138,6 +147,7 @@ impl Cluster {
         }
         let options = ObserveOptions {
             only_known: seeds.is_some(),
+            without_hash: !hashes,
             ..ObserveOptions::default()
         };
         if let Some(seeds) = seeds {

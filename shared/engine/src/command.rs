@@ -23,7 +23,7 @@ pub struct Mode {
     pub output: Format,
 }
 
-/// Shows the plan, asks for confirmation and runs the operation.
+/// Shows the plan, asks for confirmation and runs the operation. A plan without steps succeeds at once.
 pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, ShownError> {
     let (context, mut plan) = (operation.context(), Plan::of(operation));
     let (run, printer) = (context.run(), context.printer);
@@ -42,13 +42,16 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
             output::plan(printer, &plan);
         }
         // Only one document goes to stdout, which is the report if there will be one.
-        format if plan.is_refused() || mode.dry_run || !mode.yes => {
+        format if plan.is_refused() || plan.steps.is_empty() || mode.dry_run || !mode.yes => {
             output::data(printer, format, &plan)?;
         }
         _ => {}
     }
     if is_refused(operation, &plan) {
         return Ok(exit::REFUSED);
+    }
+    if plan.steps.is_empty() {
+        return Ok(exit::DONE);
     }
     let Plan { summary, .. } = &plan;
     if mode.dry_run

@@ -10,16 +10,20 @@ pub enum Kind {
     #[default]
     Node,
     Recover,
+    Remove,
+    Defrag,
 }
 
 impl Kind {
-    pub const ALL: [Self; 2] = [Self::Node, Self::Recover];
+    pub const ALL: [Self; 4] = [Self::Node, Self::Recover, Self::Remove, Self::Defrag];
 
     /// The word for one run in messages.
     pub fn noun(self) -> &'static str {
         match self {
             Self::Node => "replacement",
             Self::Recover => "recovery",
+            Self::Remove => "removal",
+            Self::Defrag => "defragmentation",
         }
     }
 

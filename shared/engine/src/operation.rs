@@ -40,8 +40,9 @@ pub trait Operation: Sized {
     /// Undoes an unfinished run as far as possible. Returns the outcome and a sentence about it.
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure>;
 
-    /// Restores the previous state after a step was refused. Returns false if it is too late.
-    async fn undo_refused(&mut self) -> Result<bool, Failure>;
+    /// Restores the previous state after a step was refused, and returns the outcome with which the run
+    /// is closed. The run stays unfinished with `None`.
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure>;
 
     /// Describes the result after the last step.
     fn report(&self) -> Result<Report, ShownError>;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::shell::quote;
-use diagnosis::model::RefusalId;
+use diagnosis::model::{Refusal, RefusalId};
 use node::NodeRequest;
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +66,13 @@ pub struct Options {
 impl Options {
     pub fn overrides(&self, id: RefusalId) -> bool {
         self.choices.overridden.contains(&id)
+    }
+
+    pub fn mark_overridden(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
+        for refusal in &mut refusals {
+            refusal.overridden = refusal.override_flag.is_some() && self.overrides(refusal.id);
+        }
+        refusals
     }
 
     /// How long a step may wait for a member.

@@ -60,7 +60,9 @@ pub struct PlannedStep {
 
 impl Plan {
     pub fn of<O: Operation>(operation: &O) -> Self {
+        let mut is_reversible = true;
         let steps = operation.steps().into_iter().map(|step| {
+            is_reversible &= step.is_reversible();
             let is_done = step.is_done(operation);
             let StepText { effect, commands } = match is_done {
                 true => StepText::default(),
@@ -70,7 +72,7 @@ impl Plan {
                 step: step.id(),
                 member: step.member(),
                 is_done,
-                is_reversible: step.is_reversible(),
+                is_reversible,
                 effect,
                 commands,
             }

@@ -115,8 +115,10 @@ async fn take<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(),
 
 async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Failure {
     let undone = async {
-        if matches!(failure, Failure::Refused(_)) && operation.undo_refused().await? {
-            finish(operation, Outcome::Refused).await?;
+        if matches!(failure, Failure::Refused(_))
+            && let Some(outcome) = operation.undo_refused().await?
+        {
+            finish(operation, outcome).await?;
         }
         Ok(())
     };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! steps {
     ($($(#[$attribute:meta])* $variant:ident $label:literal: $activity:literal;)*) => {
-        /// The name of a step in plans and journals. Every operation takes its steps in this order.
+        /// The name of a step in plans and journals. A later step counts as further along.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         pub enum StepId {
@@ -45,6 +45,9 @@ steps! {
     Swap "swap": "waiting for the node to rename the data";
     Start "start": "waiting for the node to start etcd";
     Join "join": "waiting for the new cluster";
+    Compact "compact": "waiting for the members to discard old revisions";
+    Defragment "defragment": "waiting for the member to rewrite its database";
+    Disarm "disarm": "waiting for the members";
     Verify "verify": "waiting for the members to agree";
     Unlock "unlock": "waiting for the nodes";
 }

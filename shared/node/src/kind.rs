@@ -5,7 +5,7 @@ use base::error::ShownError;
 use cluster::access::{DiscoveredNode, Settings};
 use cluster::etcd::Endpoint;
 use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation, Refusal};
-use diagnosis::rules::{Commands, member_health};
+use diagnosis::rules::member_health;
 use diagnosis::view::Target;
 
 use super::MemberManager;
@@ -82,16 +82,10 @@ impl NodeRequest<'_> {
         entry.is_some_and(|(_, seen)| member_health(self.observation, seen).is_healthy())
     }
 
-    /// What takes the entry off the list: never said of one that is healthy, nor where no majority stands
-    /// behind that list.
+    /// The command that removes the member's entry, unless that would be refused.
     pub fn removal(&self) -> Option<String> {
-        let is_current = self.observation.has_current_list();
-        let (entry, _) = self.entry().filter(|_| is_current && !self.is_healthy())?;
-        let others = self.observation.listed();
-        let mut others = others.filter(|(listed, _)| listed.id != entry.id && !listed.is_learner);
-        let survivor = others.find(|(_, seen)| member_health(self.observation, seen).is_healthy());
-        let survivor = survivor.map(|(listed, _)| listed.id);
-        let removal = format!("member remove {}", entry.id);
-        Some(Commands(self.observation).etcdctl(survivor, &removal))
+        let view = diagnosis::view::ClusterView::new(self.observation);
+        view.remove_command(view.member(self.entry()?.0.id)?)
+            .filter(|_| !self.is_healthy())
     }
 }

@@ -4,8 +4,12 @@
 //!
 //! `diagnosis` decides what is safe. An operation adds only the refusals that need facts from a node.
 
+pub mod backup;
+pub mod defrag;
+mod nodes;
 pub mod recover;
 mod registry;
+pub mod remove;
 pub mod replace;
 #[cfg(test)]
 mod simulation;

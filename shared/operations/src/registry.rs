@@ -7,7 +7,9 @@ use engine::interrupt::unless_stopped;
 use engine::journal::Run;
 use engine::{Environment, Kind, Operation, command};
 
+use crate::defrag::Defrag;
 use crate::recover::Recovery;
+use crate::remove::Removal;
 use crate::replace::Replacement;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,9 +74,11 @@ impl Unfinished<'_> {
             run,
             destroyed,
         } = self;
-        if !destroyed.is_empty() && run.is_none_or(|run| run.operation != Kind::Recover) {
+        if !destroyed.is_empty()
+            && run.is_none_or(|run| ![Kind::Recover, Kind::Remove].contains(&run.operation))
+        {
             return Err(ShownError::usage(
-                "`--destroyed` only applies to a recovery",
+                "`--destroyed` only applies to a recovery or a removal",
             ));
         }
         if how != Continuation::Resume {
@@ -87,6 +91,12 @@ impl Unfinished<'_> {
                     .drive(Replacement::reopen(environment, name, how))
                     .await
             }
+            Some((Kind::Remove, run)) => {
+                driver
+                    .drive(Removal::reopen(environment, run, destroyed))
+                    .await
+            }
+            Some((Kind::Defrag, run)) => driver.drive(Defrag::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
                 driver
                     .drive(Recovery::reopen(environment, run, destroyed))

@@ -6,8 +6,9 @@ use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
 use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::view::ClusterView;
 use engine::interrupt::{read_line, unless_stopped};
-use engine::journal::{Run, load_all};
+use engine::journal::{Outcome, Run, load_all};
 use node::Leftover;
 use operations::replace::Replacement;
 
@@ -135,7 +136,16 @@ fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
 fn not_healthy(member: &Replacement) -> Option<Refusal> {
     let name = &member.state.target.name;
     let healthy = member.state.target_health().is_some_and(|h| h.is_healthy());
-    (!healthy).then(|| {
+    // A member that was removed on purpose is not expected to run.
+    let view = ClusterView::new(&member.state.observation);
+    let runs = load_all(&member.context.options.runs).unwrap_or_default();
+    let last = runs
+        .iter()
+        .find(|run| run.member == *name && run.cluster == member.context.run().cluster);
+    let is_removed = last.is_some_and(|run| run.outcome == Some(Outcome::Removed))
+        && member.state.entry().is_none()
+        && view.quorum.healthy_voters == view.quorum.voters;
+    (!healthy && !is_removed).then(|| {
         Refusal::new(
             RefusalId::NotHealthy,
             format!("member \"{name}\" is not healthy: its old data may still be needed"),

@@ -3,13 +3,16 @@
 //! One file per command and the list of them.
 
 mod cleanup;
+mod defrag;
 mod history;
 mod node;
 mod plan;
 mod recover;
 mod rehearse;
+mod remove;
 mod resume;
 mod rollback;
+mod snapshot;
 mod status;
 mod unfinished;
 
@@ -31,6 +34,14 @@ pub enum Command {
     /// Restore a cluster that has lost its quorum
     #[command(mut_args(recover::without_node_flags))]
     Recover(recover::RecoverArgs),
+    /// Remove a member whose machine is gone, whose join failed, or that is no longer needed
+    #[command(mut_args(crate::args::only(remove::FLAGS)))]
+    Remove(remove::RemoveArgs),
+    /// Reclaim free space in the databases, and clear a NOSPACE alarm
+    #[command(mut_args(crate::args::only(defrag::FLAGS)))]
+    Defrag(defrag::DefragArgs),
+    /// Save a verified snapshot
+    Snapshot(snapshot::SnapshotArgs),
     /// Show unfinished runs and who holds the cluster's lock
     Status(status::StatusArgs),
     /// Resume an interrupted run
@@ -67,6 +78,9 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
             Command::Recover(args) => recover::run(&args, printer).await,
+            Command::Remove(args) => remove::run(&args, printer).await,
+            Command::Defrag(args) => defrag::run(&args, printer).await,
+            Command::Snapshot(args) => snapshot::run(&args, printer).await,
             Command::Status(args) => status::run(&args, printer).await,
             Command::Resume(args) => resume::run(&args, printer).await,
             Command::Rollback(args) => rollback::run(&args, printer).await,

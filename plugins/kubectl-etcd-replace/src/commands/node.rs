@@ -47,7 +47,9 @@ pub struct NodeArgs {
 pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
     let environment = args.replace.environment(printer)?;
     let mut replacement = open(environment, async |it| {
-        Replacement::open(it, &args.name).await
+        let mut replacement = Replacement::open(it, &args.name).await?;
+        replacement.compare_logs().await;
+        Ok(replacement)
     })
     .await?;
     let mode = Mode {

@@ -70,16 +70,10 @@ pub struct RecoverArgs {
 
 /// Hides and rejects the flags that only apply to `node`.
 pub fn without_node_flags(argument: clap::Arg) -> clap::Arg {
-    if !NODE_ONLY.contains(&argument.get_id().as_str()) {
-        return argument;
+    match NODE_ONLY.contains(&argument.get_id().as_str()) {
+        true => crate::args::rejected(argument),
+        false => argument,
     }
-    let reason = "this flag does not apply to `recover`";
-    match argument.get_action().takes_values() {
-        true => argument.value_parser(move |_: &str| Err::<String, _>(reason)),
-        false => argument
-            .value_parser(move |value: &str| (value == "false").then_some(false).ok_or(reason)),
-    }
-    .hide(true)
 }
 
 /// An absolute path, because `resume` may be run in another directory.

@@ -21,7 +21,7 @@ Examples:
 pub struct ResumeArgs {
     /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,
-    /// In a recovery, continue without this member, whose machine is gone for good (can be repeated)
+    /// In a recovery or a removal, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
     #[command(flatten)]

@@ -119,6 +119,7 @@ pub async fn observe(
         observation: KubernetesObservation {
             server: target.server.clone(),
             context: target.context.clone(),
+            api_servers: super::discovery::api_servers(&objects),
             version: Some(objects.version).filter(|version| !version.is_empty()),
             reachable: Some(Ok(())),
             etcd: Some(EtcdPlace {

@@ -103,7 +103,7 @@ fn duplicate_urls(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let lists = group_by(candidate.survivors(), |m| {
         Some(list_text(m.member_list.value()?))
     });
@@ -201,7 +201,7 @@ fn corrupt(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
     let original = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
     let removes = candidate.removes.is_some() || candidate.also_removed().next().is_some();

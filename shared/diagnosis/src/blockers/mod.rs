@@ -7,11 +7,15 @@ mod cause;
 #[cfg(test)]
 mod cause_tests;
 mod cluster;
+mod membership;
 mod procedure;
 pub(crate) mod quorum;
+mod removal;
 mod target;
 
 pub use cause::would_fail;
+pub use membership::{CLUSTER_API_DIRECTORY, CLUSTER_API_WARNING};
+pub use removal::Machine;
 
 use crate::model::{
     ListedMember, MemberHealth, MemberId, ProbeErrorKind, ProcessState, Refusal, Version,
@@ -193,10 +197,9 @@ impl<'a> Candidate<'a> {
         self.view.commands().etcdctl(to, arguments)
     }
 
-    /// The command that removes a member. Never offered for a list that no quorum confirmed.
+    /// The command that removes a member, unless that would be refused.
     pub fn removal(&self, id: MemberId) -> Option<String> {
-        let is_safe = self.view.observation.has_current_list() && self.survivors().next().is_some();
-        is_safe.then(|| self.etcdctl(&format!("member remove {id}")))
+        self.view.remove_command(self.view.member(id)?)
     }
 
     fn health_command(&self) -> [String; 1] {

@@ -5,7 +5,9 @@
 use base::shell::quote;
 
 use super::{Candidate, Check};
-use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy, Version, Via};
+use crate::model::{
+    ListedMember, ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy, Version, Via,
+};
 use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use crate::view::{ClusterView, MemberView, labels, quorum_size};
 
@@ -54,8 +56,27 @@ impl ClusterView<'_> {
         }
     }
 
+    /// The second voter, if it was added to a cluster of one and never started.
+    pub(crate) fn failed_join(&self) -> Option<&ListedMember> {
+        let mut voters = self.voters().filter_map(MemberView::listed);
+        voters.find(|entry| !entry.is_started() && self.quorum.voters == 2 && !self.quorum_holds())
+    }
+
     /// The least invasive way back to a quorum.
     pub(crate) fn quorum_remedy(&self) -> Remedy {
+        if let Some(entry) = self.failed_join() {
+            let text = format!(
+                "A second member was added and never started, and it cannot be removed without a \
+                 quorum. Start etcd at {} with an empty data directory, \
+                 --initial-cluster-state=existing and both members in --initial-cluster. If that is \
+                 not possible, recover the first member alone. Do not restart it before that.",
+                entry.peer_urls.join(",")
+            );
+            return Remedy {
+                text,
+                commands: vec![self.recover_command()],
+            };
+        }
         let run = self.commands();
         let (damaged, intact): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
@@ -131,7 +152,7 @@ impl ClusterView<'_> {
     }
 }
 
-fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
     if view.quorum_holds() {
         return None;
@@ -159,7 +180,7 @@ fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(id, id.title(), text).with(commands))
 }
 
-fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::ListNotCurrent;
     let remedy = "Try again when a majority of the members is healthy and reachable.";
     (!candidate.view.observation.has_current_list()).then(|| Refusal::new(id, id.title(), remedy))
@@ -267,11 +288,12 @@ fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         .unhealthy_voters()
         .filter(|m| m.health.is_unknown())
     {
-        remedy += &format!(
-            " If the machine of {} is permanently gone, remove member {} with etcdctl.",
-            member.label(),
-            member.id()
-        );
+        if let Some(command) = candidate.view.remove_command(member) {
+            remedy += &format!(
+                " If the machine of {} is permanently gone, run `{command}`.",
+                member.label()
+            );
+        }
     }
     Some(Refusal::new(id, sentence, remedy))
 }

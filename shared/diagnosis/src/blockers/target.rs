@@ -82,7 +82,7 @@ fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(id, sentence, remedy).with([candidate.etcdctl(&update)]))
 }
 
-fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
     let here = view.revision()?;
     let is_apart = view.responder(&candidate.target) != Responder::Nobody;

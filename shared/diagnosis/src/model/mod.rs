@@ -30,7 +30,9 @@ pub use member::{
     Alarm, AlarmKind, HashKv, HttpHealth, ListedMember, MemberObservation, MetricSample, Metrics,
     ReadProbe, ResponseHeader, Status,
 };
-pub use node::{EtcdPlace, KubernetesObservation, NodeCondition, NodeObservation};
+pub use node::{
+    ApiServer, ClusterApiMachine, EtcdPlace, KubernetesObservation, NodeCondition, NodeObservation,
+};
 pub use observation::{AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, Via};
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};

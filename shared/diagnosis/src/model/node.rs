@@ -21,6 +21,9 @@ pub struct KubernetesObservation {
     pub etcd: Option<EtcdPlace>,
     /// Control-plane and etcd nodes.
     pub nodes: Vec<NodeObservation>,
+    /// The API servers that run as pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub api_servers: Vec<ApiServer>,
     /// Things seen that deserve a word, such as "no etcd pods: the control plane is managed".
     pub notes: Vec<String>,
 }
@@ -53,6 +56,9 @@ pub struct NodeObservation {
     pub pressures: Vec<NodeCondition>,
     /// Whether it is cordoned.
     pub unschedulable: bool,
+    /// The Cluster API object that manages this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<ClusterApiMachine>,
 }
 
 /// One condition of a node.
@@ -64,4 +70,18 @@ pub struct NodeCondition {
     pub message: String,
     /// Since when.
     pub since: Option<Timestamp>,
+}
+
+/// A Machine in a Cluster API management cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterApiMachine {
+    pub namespace: String,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ApiServer {
+    pub node: String,
+    /// The URLs in its `--etcd-servers`.
+    pub etcd_servers: Vec<String>,
 }

@@ -108,8 +108,8 @@ refusals! {
         "another member runs with `--force-new-cluster`",
         "At its next restart, that member removes all other members from the cluster.";
     AnotherReplace "another-replace":
-        "another replacement is in progress",
-        "Two concurrent replacements would remove two members.";
+        "another run is in progress",
+        "Two concurrent runs could stop or remove two members.";
     HashUnequal "hash-unequal":
         "the remaining members hold different data",
         "The new member could copy the wrong data.";
@@ -183,8 +183,8 @@ refusals! {
         "etcd's configuration cannot be edited safely",
         "The new member needs `initial-cluster-state: existing` and the current member list.";
     NoRoom "no-room" override "--even-if-no-room":
-        "there is not enough disk space for the new member",
-        "The old data is kept, and the new member receives a full copy of the database.";
+        "there is not enough disk space on the node",
+        "A new member receives a full copy of the database while the old data is kept. A defragmentation also writes a full copy.";
     AutoRemove "auto-remove":
         "the container was started with `--rm`",
         "Stopping it would delete the container and its anonymous volumes.";
@@ -237,8 +237,8 @@ refusals! {
         "the member's certificate is expired, lacks its address or is from another CA",
         "The other members would reject the new member.";
     TooLate "too-late":
-        "the replacement can no longer be rolled back",
-        "etcd never accepts the id of a removed member again. Resume the replacement instead.";
+        "the run can no longer be rolled back",
+        "etcd never accepts the id of a removed member again. Resume the run instead.";
     HasQuorum "has-quorum":
         "a recovery was requested although the cluster has a quorum",
         "A recovery stops every member. A replacement repairs the cluster while it keeps running.";
@@ -269,8 +269,23 @@ refusals! {
     JoinServer "join-server":
         "an RKE2 or k3s server cannot be pointed at a healthy peer, or has no token",
         "Without its data, the server would fail to join or would create a new, empty cluster.";
+    MemberRunning "member-running":
+        "the member to remove is running, and its node is unreachable",
+        "The member responds, or another member is connected to it, so its machine is not gone. `--destroyed` does not override this.";
+    JoinInProgress "join-in-progress":
+        "the member to remove may still be joining",
+        "It has connected to the cluster, so whatever added it may be about to promote it.";
+    MemberUnhealthy "member-unhealthy":
+        "a defragmentation was requested while a member is unhealthy",
+        "A member serves nothing while it is defragmented, so the cluster could lose its quorum.";
+    DefragDefect "defrag-defect":
+        "a defect of this etcd release applies to the defragmentation",
+        "Before 3.4.4, it can corrupt data. In 3.5.0 to 3.5.5, a kill during it can. Before 3.4.38, 3.5.23 and 3.6.5, a snapshot that arrives during it can.";
+    OverQuota "over-quota":
+        "the live data is above 90% of the quota",
+        "The NOSPACE alarm would return at once. Delete data or raise the quota.";
     Unfinished "unfinished":
-        "cleanup was requested during an unfinished replacement",
+        "cleanup was requested during an unfinished run",
         "The old data may still be needed.";
     NotHealthy "not-healthy":
         "cleanup was requested while the member is unhealthy",

@@ -123,6 +123,27 @@ impl MemberFacts<'_> {
     }
 }
 
+/// The number of writes in the log of member `id` that `cluster` lacks, because `--force-new-cluster`
+/// removed that member. After a regular removal, whatever only that member has was never committed.
+pub fn writes_lost_by_force(
+    own: &WalHistory,
+    cluster: &WalHistory,
+    id: crate::model::MemberId,
+) -> usize {
+    let mut changes = cluster.member_changes().iter();
+    if !changes.any(|change| {
+        change.kind == etcd_files::ChangeKind::ForcedRemove && change.member_id == id.0
+    }) {
+        return 0;
+    }
+    let comparable = own.entries().filter(|(index, _)| *index > cluster.offset());
+    comparable
+        .filter(|(index, entry)| {
+            entry.kind == EntryKind::Write && cluster.entry(*index) != Some(*entry)
+        })
+        .count()
+}
+
 /// In one history, the same entries lead to the same revision, and later entries never lower it.
 pub(super) fn differ(a: Database, b: Database) -> bool {
     let by_revision = a.revision.cmp(&b.revision);

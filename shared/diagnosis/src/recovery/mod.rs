@@ -17,6 +17,7 @@ mod tests;
 
 pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Role};
 pub use decision::{BaseData, Evidence, Source};
+pub use lineage::writes_lost_by_force;
 pub use loss::{Loss, Uncertainty};
 pub use survey::{DatabaseFacts, Ending, LogFacts, MemberFacts, Survey};
 

@@ -14,6 +14,8 @@ mod summary;
 mod tests;
 
 pub use assess::assess;
+pub(crate) use family::learners::is_stalled_learner;
+pub(crate) use family::space::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
 pub use rule::{Rule, rank};
 
 pub use crate::commands::Commands;

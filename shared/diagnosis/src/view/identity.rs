@@ -132,7 +132,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The highest revision among this cluster's members.
-    pub(crate) fn revision(&self) -> Option<i64> {
+    pub fn revision(&self) -> Option<i64> {
         self.members
             .iter()
             .filter(|m| m.is_own)
@@ -142,7 +142,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    pub(crate) fn revision(&self) -> Option<i64> {
+    pub fn revision(&self) -> Option<i64> {
         Some(self.seen.header()?.revision)
     }
 

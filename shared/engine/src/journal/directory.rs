@@ -139,11 +139,7 @@ impl Journal {
 
     /// Keeps the definition of the process and the two scripts beside the journal.
     pub fn keep_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
-        let json = serde_json::to_vec_pretty(saved).map_err(|error| JournalError::Content {
-            path: DEFINITION.to_owned(),
-            why: error.to_string(),
-        })?;
-        self.keep(DEFINITION, &json, private_file())?;
+        self.keep_json(DEFINITION, saved)?;
         self.keep(
             RESCUE_BEFORE,
             saved.rescue_before.as_bytes(),
@@ -171,9 +167,17 @@ impl Journal {
         sync(&self.directory)
     }
 
-    /// Writes a private file beside the journal, atomically and durably.
-    pub fn keep_file(&self, name: &str, content: &[u8]) -> Result<(), JournalError> {
-        self.keep(name, content, private_file())?;
+    /// Stores an operation's own record beside the journal, atomically and durably.
+    pub fn keep_json(
+        &self,
+        name: &str,
+        record: &impl serde::Serialize,
+    ) -> Result<(), JournalError> {
+        let json = serde_json::to_vec_pretty(record).map_err(|error| JournalError::Content {
+            path: name.to_owned(),
+            why: error.to_string(),
+        })?;
+        self.keep(name, &json, private_file())?;
         sync(&self.directory)
     }
 
@@ -222,20 +226,22 @@ pub fn is_in_use(runs: &Path, run: &str) -> Result<bool, JournalError> {
     Ok(lock.map_err(io_error(&path, "read"))?.is_none())
 }
 
-/// The definition that a run kept in its directory.
+/// The member's definition in the directory of a run, if it was saved.
 pub fn definition_in(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
-    let path = directory.join(DEFINITION);
-    let text = match fs::read(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io_error(&path, "read")(error)),
-    };
-    serde_json::from_slice(&text)
-        .map(Some)
-        .map_err(|error| JournalError::Content {
-            path: path.display().to_string(),
-            why: error.to_string(),
-        })
+    match read_json(&directory.join(DEFINITION)) {
+        Err(JournalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}
+
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, JournalError> {
+    let text = fs::read(path).map_err(io_error(path, "read"))?;
+    serde_json::from_slice(&text).map_err(|error| JournalError::Content {
+        path: path.display().to_string(),
+        why: error.to_string(),
+    })
 }
 
 fn sync(directory: &Path) -> Result<(), JournalError> {

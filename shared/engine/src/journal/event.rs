@@ -124,6 +124,8 @@ impl Event {
 pub enum Outcome {
     Replaced,
     Recovered,
+    Removed,
+    Defragmented,
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The previous state was restored.
@@ -139,6 +141,8 @@ impl std::fmt::Display for Outcome {
         f.pad(match self {
             Self::Replaced => "replaced",
             Self::Recovered => "recovered",
+            Self::Removed => "removed",
+            Self::Defragmented => "defragmented",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::Withdrawn => "withdrawn",

@@ -5,11 +5,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::MemberId;
+use base::error::ShownError;
+use diagnosis::model::{MemberId, Observation};
+use diagnosis::view::ClusterView;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::directory::{JOURNAL, JournalError};
+use super::directory::{JOURNAL, JournalError, read_json};
 use super::event::{Entry, Event, Outcome};
 use crate::{Choices, Kind, StepId};
 
@@ -193,6 +195,25 @@ impl Run {
         match self.operation {
             Kind::Node => &self.member,
             _ => &self.run,
+        }
+    }
+
+    /// Reads a record that was stored with [`Journal::keep_json`](super::Journal::keep_json).
+    pub fn read_json<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<T, JournalError> {
+        read_json(&self.folder.join(name))
+    }
+
+    /// Fails if the access flags now lead to another cluster than the one that this run began with.
+    pub fn check_cluster(&self, observation: &Observation) -> Result<(), ShownError> {
+        let answering = ClusterView::new(observation).answering_cluster();
+        match answering.filter(|id| id.to_string() != self.cluster) {
+            Some(other) => Err(ShownError::usage(format!(
+                "{} belongs to cluster {}, but cluster {other} was reached",
+                self.title(),
+                self.cluster
+            ))
+            .hinted("pass the access flags with which the run was started")),
+            None => Ok(()),
         }
     }
 

@@ -42,6 +42,15 @@ impl Context {
         self.write_lock_file().await
     }
 
+    /// Shows that etcd accepts writes, by writing the lock's key again.
+    pub async fn test_write(&mut self) -> Result<(), Failure> {
+        self.may_change().await?;
+        self.lease.id.set(None);
+        self.take_key().await?;
+        let lease = self.lease.id.get().map(drop);
+        lease.ok_or_else(|| Failure::failed("etcd still rejects writes"))
+    }
+
     fn warn_without_key(&self, reason: &str) {
         self.warn(&match self.node {
             Some(_) => {

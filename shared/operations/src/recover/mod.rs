@@ -11,6 +11,7 @@ mod distributions;
 mod evidence;
 mod fence;
 mod files;
+mod forced;
 mod join;
 mod lost_member;
 mod member;
@@ -25,5 +26,6 @@ mod rollback;
 mod steps;
 mod workspace;
 
+pub(crate) use forced::unreplicated_writes;
 pub use operation::Recovery;
 pub use record::Choices;

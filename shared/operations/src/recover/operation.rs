@@ -94,12 +94,12 @@ impl Operation for Recovery {
     }
 
     /// A resumed run stays unfinished, because the user may only have to add a flag.
-    async fn undo_refused(&mut self) -> Result<bool, Failure> {
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         let undoes = !self.is_resumed && !self.has_started();
         if undoes {
             self.undo().await?;
         }
-        Ok(undoes)
+        Ok(undoes.then_some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {

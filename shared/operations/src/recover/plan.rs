@@ -4,6 +4,7 @@
 
 use base::error::ShownError;
 use base::shell::quote;
+use diagnosis::blockers::CLUSTER_API_DIRECTORY;
 use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
     BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
@@ -28,6 +29,7 @@ pub(crate) struct Plan {
     pub loss: Option<Loss>,
     /// The members of the new cluster, in the order in which they start.
     pub members: Vec<String>,
+    pub has_cluster_api: bool,
     pub refusals: Vec<Refusal>,
 }
 
@@ -42,6 +44,11 @@ impl Recovery {
         }
         self.record.promised_no_loss = plan.loss == Some(Loss::None);
         self.context.run_mut().cluster = plan.cluster_id.unwrap_or_default().to_string();
+        plan.has_cluster_api = self.observation.has_cluster_api();
+        // Without a quorum, the API server cannot show the Nodes' annotations.
+        for workspace in self.members.iter().flat_map(|member| &member.workspace) {
+            plan.has_cluster_api |= workspace.machine.exists(CLUSTER_API_DIRECTORY).await;
+        }
         self.plan = plan;
         Ok(())
     }

@@ -82,9 +82,7 @@ impl Record {
     }
 
     pub fn store(&self, journal: &Journal) -> Result<(), ShownError> {
-        let json = serde_json::to_vec_pretty(self)
-            .map_err(|error| ShownError::failed(format!("cannot write {FILE}")).caused_by(error))?;
-        Ok(journal.keep_file(FILE, &json)?)
+        Ok(journal.keep_json(FILE, self)?)
     }
 }
 

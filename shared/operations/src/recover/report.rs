@@ -5,6 +5,7 @@
 use base::error::ShownError;
 use base::human::counted;
 use cli::output::Style;
+use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::recovery::{Candidate, Lineage, Loss, Role};
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table};
@@ -54,7 +55,9 @@ impl Recovery {
                 "loss": plan.loss,
                 "members": plan.members,
             }),
-            notes: problems.collect(),
+            notes: problems
+                .chain(plan.has_cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
+                .collect(),
             refusals: plan.refusals.clone(),
         }
     }
@@ -76,8 +79,10 @@ impl Recovery {
         let mut next = Vec::new();
         if !left_out.is_empty() {
             next.push(format!(
-                "These are no longer members and must not start with their old data: {}.",
-                left_out.join(", ")
+                "These are no longer members and must not start with their old data: {}. To join one \
+                 of them again, or a new machine that has its etcd definition and certificates:\n  {}",
+                left_out.join(", "),
+                self.context.options.command("node NAME")
             ));
         }
         if members.len() < 3 {

@@ -13,13 +13,14 @@ use engine::journal::{Event, Journal, Outcome, Run, definition_in, is_in_use, lo
 use engine::target::{self, Located};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
-use node::view::LockHolder;
+use node::view::{LockHolder, NodeView};
 use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, Opened, RunRecord};
 use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
 
 use super::Replacement;
 use super::state::{ReplacementState, UnfinishedRun};
 use crate::Continuation;
+use crate::recover::unreplicated_writes;
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
 const HASH_ATTEMPTS: u32 = 3;
@@ -45,6 +46,36 @@ impl Replacement {
         let outcome = Outcome::Overtaken;
         Journal::open(&environment.options.runs, &run.run)?.write(Event::Finished { outcome })?;
         Self::find(environment, name, false).await
+    }
+
+    /// Compares the log of a member that is no longer listed with the cluster's. Only a command that is
+    /// about to set this data aside needs that.
+    pub async fn compare_logs(&mut self) {
+        let Self {
+            context,
+            state,
+            node,
+            ..
+        } = self;
+        let identity = state.node.data.identity.filter(|identity| {
+            Some(identity.cluster) == state.observation.cluster_id
+                && state.view().member(identity.member).is_none()
+        });
+        let Some(identity) = identity.filter(|_| state.earlier.is_none()) else {
+            return;
+        };
+        let located = Located {
+            target: state.target.clone(),
+            process: None,
+        };
+        match unreplicated_writes(context, &state.observation, (&located, identity.member), Rc::clone(node)).await {
+            Some(count) => state.unreplicated_writes = count,
+            None => state.node.notes.push(
+                "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \
+                 member, its old data may hold writes that the cluster lacks."
+                    .to_owned(),
+            ),
+        }
     }
 
     /// Opens the unfinished run called `name`, which may have been started on another machine.
@@ -370,17 +401,27 @@ impl ReplacementState {
     ) -> Result<Self, ShownError> {
         let view = node.observe().await?;
         target::complete(&mut target, &view.settings);
-        Ok(Self {
-            foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
-            observation,
-            target,
-            node: view,
-            ca: cluster.ca(),
-            earlier: None,
-        })
+        Ok(Self::new(cluster, observation, target, view).await)
     }
 
-    fn continue_run(&mut self, run: &Run) {
+    pub(crate) async fn new(
+        cluster: &Cluster,
+        observation: Observation,
+        target: Target,
+        node: NodeView,
+    ) -> Self {
+        Self {
+            foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
+            ca: cluster.ca(),
+            unreplicated_writes: 0,
+            earlier: None,
+            observation,
+            target,
+            node,
+        }
+    }
+
+    pub(crate) fn continue_run(&mut self, run: &Run) {
         self.earlier = Some(UnfinishedRun::of(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }

@@ -103,8 +103,8 @@ impl Operation for Replacement {
         self.undo().await
     }
 
-    async fn undo_refused(&mut self) -> Result<bool, Failure> {
-        self.restore_if_listed().await
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        Ok(self.restore_if_listed().await?.then_some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {
@@ -167,10 +167,7 @@ impl OnMember for Replacement {
     }
 
     fn new_start(&self) -> NewStart {
-        NewStart {
-            initial_cluster: self.state.initial_cluster(&self.context.options),
-            removed: self.state.node.forbidden.clone(),
-        }
+        self.state.new_start(&self.context.options)
     }
 
     fn record(&self, definition: &MemberDefinition) -> Option<RunRecord> {

@@ -2,6 +2,7 @@
 
 //! What the plan and the report say about a replacement.
 
+use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::model::RefusalId;
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
@@ -43,6 +44,7 @@ impl Replacement {
         let id = candidate
             .removes
             .map_or_else(String::new, |id| format!(" ({id})"));
+        let cluster_api = state.observation.has_cluster_api();
         let (entry, process) = (state.entry_state(), state.process_state());
         Summary {
             schema: "kubectl-etcd/replace-plan/v1",
@@ -66,7 +68,12 @@ impl Replacement {
                 "removed_settings": new.removed,
                 "tolerance": { "now": now, "meanwhile": meanwhile, "after": after },
             }),
-            notes: view.notes.clone(),
+            notes: view
+                .notes
+                .iter()
+                .cloned()
+                .chain(cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
+                .collect(),
             refusals: self.refusals(),
             ..Summary::default()
         }

@@ -30,6 +30,8 @@ pub struct ReplacementState {
     pub node: NodeView,
     /// The other run that holds the lock in etcd.
     pub foreign_lock: Option<LockHolder>,
+    /// How many writes only this member has, after `--force-new-cluster` removed it.
+    pub unreplicated_writes: usize,
     /// `None` until the run has begun.
     pub earlier: Option<UnfinishedRun>,
 }
@@ -43,7 +45,7 @@ pub struct UnfinishedRun {
 }
 
 impl UnfinishedRun {
-    pub(super) fn of(run: &Run) -> Self {
+    pub(crate) fn of(run: &Run) -> Self {
         Self {
             run: run.run.clone(),
             old_id: run.old_id,
@@ -253,6 +255,13 @@ impl ReplacementState {
     /// `--initial-cluster` for the new member: the members that stay, and the target.
     pub fn initial_cluster(&self, options: &Options) -> String {
         initial_cluster(&self.candidate(options))
+    }
+
+    pub(crate) fn new_start(&self, options: &Options) -> node::NewStart {
+        node::NewStart {
+            initial_cluster: self.initial_cluster(options),
+            removed: self.node.forbidden.clone(),
+        }
     }
 
     /// Whether the process already has the new settings: `existing`, the current member list, and no

@@ -146,7 +146,12 @@ impl Backend for Simulator {
     async fn access(&self, settings: Settings) -> Result<Access, ShownError> {
         let world = self.world().clone();
         let (sender, processes) = tokio::sync::mpsc::unbounded_channel();
-        for (position, node) in world.nodes.iter().enumerate() {
+        for (position, node) in world
+            .nodes
+            .iter()
+            .enumerate()
+            .filter(|(_, node)| !node.is_gone)
+        {
             let process = ProcessObservation {
                 seen_on: node.host(),
                 config: node.config(),

@@ -121,7 +121,11 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
         "Status" => wire::StatusResponse {
             header,
             version: "3.5.30".to_owned(),
-            db_size: 1_000_000,
+            db_size: if world.nodes[position].is_fragmented {
+                2 << 30
+            } else {
+                1_000_000
+            },
             db_size_in_use: 1_000_000,
             leader: world.leader().unwrap_or_default().0,
             raft_index: 39,
@@ -200,7 +204,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
     }))
 }
 
-fn change(world: &mut World, _position: usize, method: &str, body: &[u8]) -> Response {
+fn change(world: &mut World, position: usize, method: &str, body: &[u8]) -> Response {
     let member = || MemberId(decode::<wire::MemberIdRequest>(body).id);
     match method {
         "Txn" => return Ok(transact(world, decode(body)).encode_to_vec()),
@@ -219,6 +223,12 @@ fn change(world: &mut World, _position: usize, method: &str, body: &[u8]) -> Res
         "MemberPromote" => {
             let entry = world.entries.iter_mut().find(|entry| entry.id == member());
             entry.ok_or("etcdserver: member not found")?.is_learner = false;
+        }
+        "Compact" => {}
+        "Defragment" => {
+            let own = world.serving(position).map(|entry| entry.id);
+            assert_ne!(own, world.leader(), "the leader was defragmented");
+            world.nodes[position].is_fragmented = false;
         }
         "MoveLeader" => world.leader = member(),
         "Alarm" => {

@@ -7,9 +7,11 @@ use diagnosis::model::{Alarm, AlarmKind};
 use engine::{Environment, Kind};
 
 use super::World;
-use super::world::SNAPSHOT;
+use super::world::{Node, SNAPSHOT};
+use crate::defrag::Defrag;
 use crate::recover::{Choices, Recovery};
 use crate::registry::Driver;
+use crate::remove::{Removal, Request};
 use crate::replace::Replacement;
 
 /// The clusters on which the operation is tested, each with the number of voters that it must end with.
@@ -26,6 +28,32 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             world.corrupt(1);
             vec![(world, 3), (marked, 3)]
         }
+        Kind::Remove => {
+            let mut gone = world.clone();
+            gone.nodes[1] = Node {
+                is_gone: true,
+                is_started: false,
+                restarts: false,
+                ..gone.nodes[1].clone()
+            };
+            gone.alarms.push(Alarm {
+                member_id: gone.leader,
+                kind: AlarmKind::NoSpace,
+            });
+            vec![(gone, 2), (world, 2), (World::new(2), 1)]
+        }
+        Kind::Defrag => {
+            world
+                .nodes
+                .iter_mut()
+                .for_each(|node| node.is_fragmented = true);
+            let mut full = world.clone();
+            full.alarms.push(Alarm {
+                member_id: full.leader,
+                kind: AlarmKind::NoSpace,
+            });
+            vec![(world, 3), (full, 3)]
+        }
         Kind::Recover => {
             (0..3).for_each(|position| world.corrupt(position));
             vec![(world, 3)]
@@ -40,6 +68,15 @@ pub async fn start<D: Driver>(
 ) -> Result<D::Output, ShownError> {
     match kind {
         Kind::Node => driver.drive(Replacement::open(environment, "n2")).await,
+        Kind::Remove => {
+            let request = Request {
+                name: "n2",
+                destroyed: &[],
+                is_prompted: true,
+            };
+            driver.drive(Removal::open(environment, request)).await
+        }
+        Kind::Defrag => driver.drive(Defrag::open(environment, None)).await,
         Kind::Recover => {
             let choices = Choices {
                 snapshot: Some(SNAPSHOT.into()),

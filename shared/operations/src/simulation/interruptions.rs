@@ -170,7 +170,7 @@ impl Trial {
                     world
                         .nodes
                         .iter()
-                        .all(|node| node.restarts == node.is_started)
+                        .all(|node| node.restarts == node.is_started && !node.is_fragmented)
                 );
             }
         }

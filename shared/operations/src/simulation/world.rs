@@ -37,6 +37,9 @@ pub struct Node {
     pub files: BTreeMap<String, Vec<u8>>,
     /// The member whose data makes etcd crash on this node.
     pub corrupt: Option<MemberId>,
+    /// Whether its machine is gone.
+    pub is_gone: bool,
+    pub is_fragmented: bool,
     pub is_started: bool,
     pub restarts: bool,
     /// The `--initial-cluster` with which it joins, once that has replaced its original settings.

@@ -18,7 +18,7 @@ pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
 #[cfg(test)]
 pub(crate) use retire::stale_alarms;
 pub(crate) use retire::{RemoveMembers, SetAside, Stop, disarm_stale_alarms, remove_member};
-pub(crate) use snapshot::{Snapshot, save_snapshot};
+pub(crate) use snapshot::{Snapshot, check_space, save_snapshot};
 
 /// An election takes up to twice the election timeout, which is 5 s on RKE and kubespray clusters.
 const ELECTION_SECONDS: u32 = 15;
@@ -103,6 +103,7 @@ pub(crate) fn is_temporary(refusal: &Refusal, candidate: &Candidate<'_>) -> bool
         | RefusalId::QuorumWouldBeLost
         | RefusalId::ChangeWouldBeRefused
         | RefusalId::ListNotCurrent
+        | RefusalId::MemberUnhealthy
         | RefusalId::ListsDiffer => true,
         RefusalId::HashUnknown => candidate.should_compare_again(),
         // A member whose data differs looks healthy while its hash cannot be compared.

@@ -211,7 +211,7 @@ fn left_stopped<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinit
     // A run that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, definition_in(&run.folder).ok()??)));
     let (last, definition) = saved.next()?;
-    (last.outcome == Some(Outcome::Withdrawn)).then_some(definition)
+    matches!(last.outcome, Some(Outcome::Withdrawn | Outcome::Removed)).then_some(definition)
 }
 
 #[cfg(test)]

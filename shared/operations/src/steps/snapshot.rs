@@ -162,7 +162,7 @@ async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<Sna
 }
 
 /// If the free space is unknown, a full disk fails the write, which also comes before any change.
-fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
+pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
     let free = free_bytes(directory).map_err(|error| unwritable(directory, &error))?;
     let Some(free) = free.filter(|free| *free <= needed.saturating_add(16 * MB)) else {
         return Ok(());

@@ -18,5 +18,6 @@ pub(super) use nodes::to_timestamp;
 pub(crate) use nodes::{host_addresses, node_facts};
 pub use objects::ApiObjects;
 pub use pod::{EtcdPod, etcd_pod};
+pub(super) use source::external::api_servers;
 pub(super) use source::none::managed_by;
 pub use sources::{Discovery, SOURCES, discover};

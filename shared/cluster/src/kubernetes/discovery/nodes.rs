@@ -34,7 +34,15 @@ pub(crate) fn node_facts(node: &Node) -> NodeObservation {
                 .or_else(|| (label == "kubernetes.io/role").then(|| value.clone()))
                 .filter(|_| value != "false")
         });
+    let annotation = |name: &str| node.metadata.annotations.as_ref()?.get(name).cloned();
     NodeObservation {
+        machine: annotation("cluster.x-k8s.io/machine").map(|name| {
+            diagnosis::model::ClusterApiMachine {
+                namespace: annotation("cluster.x-k8s.io/cluster-namespace")
+                    .unwrap_or_else(|| "default".to_owned()),
+                name,
+            }
+        }),
         name: node.metadata.name.clone().unwrap_or_default(),
         addresses: host_addresses(node),
         roles: roles.collect(),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{Alarm, AlarmKind, Finding, Severity, Subject};
+use crate::model::{Alarm, AlarmKind, Finding, RefusalId, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// etcd's own alarms.
@@ -20,8 +20,9 @@ pub(crate) const NOSPACE: Rule = Rule {
     authority: "etcd",
     meaning: "A database reached --quota-backend-bytes (2 GiB by default). The cluster accepts \
               only reads and deletes until you free space and disarm the alarm.",
-    remedy: "Compact, defragment one member at a time (the leader last), then disarm the alarm. \
-             Find out what fills the database, or raise the quota to at most 8 GiB.",
+    remedy: "Compact, defragment one member at a time, and disarm the alarm. \
+             `kubectl etcd-replace defrag` does that, and shows what fills the database if that \
+             is not enough.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
 };
 pub(crate) const CORRUPT: Rule = Rule {
@@ -83,35 +84,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
-    // A member that cannot serve reads may be receiving a snapshot, and some releases corrupt its
-    // data if it is defragmented then.
-    let mut members: Vec<_> = view.voters().filter(|m| m.health.is_healthy()).collect();
-    members.sort_by_key(|m| m.leader() == Some(m.id()));
-    let Some(first) = members.first() else {
-        return finding
-            .remedied("Restore the quorum first. Compacting and disarming the alarm need it.");
-    };
-    let revision = members.iter().filter_map(|m| m.revision()).min();
-    let (run, compact) = (
-        view.commands(),
-        format!("compact {}", revision.unwrap_or_default()),
-    );
-    let finding = finding
-        .with_command(run.etcdctl_command(first.seen, &compact))
-        .with_commands(
-            members
-                .iter()
-                // etcdctl gives up after 5 s by default while the member continues, so the next
-                // command would block a second member.
-                .map(|m| run.etcdctl_command(m.seen, "--command-timeout=10m defrag")),
-        );
-    if view.alarms().iter().any(|a| a.kind == AlarmKind::Corrupt) && !view.data_is_equal() {
-        return finding.remedied(
-            "Compact, then defragment one member at a time, the leader last. Do not disarm yet: \
-             that would also clear the CORRUPT alarm.",
-        );
+    match view.defrag_blockers().into_iter().next() {
+        None => finding.with_command(view.commands().defrag_command()),
+        Some(blocker) if blocker.id == RefusalId::QuorumLost => finding
+            .remedied("Restore the quorum first. Compacting and disarming the alarm need it."),
+        Some(blocker) => finding
+            .remedied(format!(
+                "Do not defragment yet: {}. {} Then run this command.",
+                blocker.sentence, blocker.remedy
+            ))
+            .with_command(view.commands().defrag_command()),
     }
-    finding.with_commands(disarm(view))
 }
 
 fn corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {

@@ -45,9 +45,17 @@ pub(crate) const STALLED: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_learner && listed.is_started() {
-            findings.push(learner(view, member));
+            let finding = learner(view, member);
+            let removal = view
+                .remove_command(member)
+                .filter(|_| finding.id == STALLED.id && finding.remedy.commands.is_empty());
+            findings.push(finding.with_commands(removal));
         }
     }
+}
+
+pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    member.seen.is_learner() && learner(view, member).id == STALLED.id
 }
 
 fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {

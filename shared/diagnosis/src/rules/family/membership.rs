@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use base::human::counted;
 
 use crate::model::{
-    Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Probe, ProbeErrorKind,
-    ProcessState, Severity, Subject,
+    Distribution, Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Probe,
+    ProbeErrorKind, ProcessState, Severity, Subject,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_by, host, labels, list_text};
@@ -269,7 +269,13 @@ fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if listed.is_learner {
             finding = finding.rated(Severity::Warning);
         }
-        findings.push(finding);
+        if view.observation.distribution() == Some(Distribution::Kubeadm) {
+            finding.cause += "; this entry makes the next `kubeadm join --control-plane` fail";
+        }
+        if view.failed_join().is_some() {
+            finding.remedy = view.quorum_remedy();
+        }
+        findings.push(finding.with_commands(view.remove_command(member)));
     }
 }
 
@@ -369,7 +375,8 @@ fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         "no node has an address of its peer or client URLs",
                     )
                     .shown_by("member list", listed.peer_urls.join(", "))
-                    .shown_by("nodes", addresses(&kubernetes.nodes)),
+                    .shown_by("nodes", addresses(&kubernetes.nodes))
+                    .with_commands(view.remove_command(member)),
             );
         }
     }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::shell::quote;
+
 use crate::model::{Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::health::listens_to_itself;
+use crate::view::host;
 
 use super::certificates;
 
@@ -285,7 +288,11 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         }
     });
     let again = view.commands().next_health_command();
-    let mut finding = finding.with_commands(looking).with_command(again);
+    let mut finding = finding.with_commands(looking);
+    if finding.id == UNREACHABLE.id {
+        return advise_unreachable(view, member, finding);
+    }
+    finding = finding.with_command(again);
     let log_tells_why = [REFUSED.id, NO_ANSWER.id, BROKEN.id].contains(&finding.id.as_str());
     if log_tells_why
         && member.seen.process.is_none()
@@ -297,4 +304,36 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         );
     }
     finding
+}
+
+/// Only the operator knows whether the machine is gone, so the advice covers both cases.
+fn advise_unreachable(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+) -> Finding {
+    let probe = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
+    let mut finding = finding.with_commands(probe);
+    if let Some(sign) = view.sign_of_life(member) {
+        return finding.remedied(format!(
+            "The member is running, because {sign}. Check the network and any firewall between \
+             this machine and its client port."
+        ));
+    }
+    let Some(removal) = view
+        .remove_command(member)
+        .filter(|command| command.contains("--destroyed"))
+    else {
+        return finding;
+    };
+    if view.has_lost_its_node(member) {
+        finding.cause += "; it has no Node in Kubernetes any more";
+    }
+    finding
+        .remedied(
+            "If the machine should be running, check its power, its network and any firewall on \
+             ports 2379 and 2380. Only if it is permanently gone, remove its member with the last \
+             command. Do that before you add a new machine.",
+        )
+        .with_command(removal)
 }

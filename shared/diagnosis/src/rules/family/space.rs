@@ -14,6 +14,7 @@ pub(crate) const FAMILY: Family = Family {
 
 /// etcd's quota where none is set (server/storage/quota.go, DefaultQuotaBytes).
 const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
+const NEAR_QUOTA: f64 = 0.80;
 const MIB: f64 = 1024.0 * 1024.0;
 
 pub(crate) const QUOTA: Rule = Rule {
@@ -55,7 +56,7 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
     let share = share(status.db_size_bytes, quota)?;
     let severity = match share {
         s if s >= 0.95 => Severity::Critical,
-        s if s >= 0.80 => Severity::Warning,
+        s if s >= NEAR_QUOTA => Severity::Warning,
         _ => return None,
     };
     let finding = QUOTA
@@ -77,37 +78,29 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
                 human_bytes(status.db_size_in_use_bytes)
             ),
         );
-    Some(defragment(view, member, finding, may_shrink(status)))
+    Some(defragment(view, finding, may_shrink(status)))
 }
 
 /// A member rewrites its whole database when it is defragmented, and does not answer meanwhile: not while
 /// another one is missing, and never the last good copy.
-fn defragment(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    finding: Finding,
-    is_worth_it: bool,
-) -> Finding {
+fn defragment(view: &ClusterView<'_>, finding: Finding, is_worth_it: bool) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
         return finding.remedied(
             "Wait until every member is healthy, then compact and defragment one at a time.",
         );
     }
-    finding.with_commands(is_worth_it.then(|| {
-        view.commands()
-            .etcdctl_command(member.seen, "--command-timeout=10m defrag")
-    }))
+    finding.with_commands(is_worth_it.then(|| view.commands().defrag_command()))
 }
 
 /// Whether a defragmentation, for which the member stands still, would win anything; before 3.4 that is
 /// not told.
-fn may_shrink(status: &Status) -> bool {
+pub(crate) fn may_shrink(status: &Status) -> bool {
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes);
     in_use.is_none_or(|share| share < 0.9)
 }
 
 /// The quota and its source. `None` if a negative value disables it.
-fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
+pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
     let (metrics, process) = (member.seen.metrics.value(), member.seen.process.as_ref());
     let metric = metrics.and_then(|m| m.now.values.get("etcd_server_quota_backend_bytes"));
     let flag = process.and_then(|p| p.config.get("quota-backend-bytes")?.parse().ok());
@@ -121,22 +114,31 @@ fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'stati
     quota.filter(|(bytes, _)| *bytes > 0)
 }
 
+pub(crate) fn is_near_quota(member: &MemberView<'_>, status: &Status) -> bool {
+    let quota = quota_bytes(member, status);
+    quota.and_then(|(quota, _)| share(status.db_size_bytes, quota)) >= Some(NEAR_QUOTA)
+}
+
+pub(crate) fn is_fragmented(status: &Status) -> bool {
+    // etcd before 3.4 does not report the size in use.
+    let in_use =
+        share(status.db_size_in_use_bytes, status.db_size_bytes).filter(|share| *share > 0.0);
+    in_use.is_some_and(|in_use| {
+        let openshift = in_use < 0.55 && status.db_size_bytes >= 100_000_000;
+        let mixin = in_use < 0.5 && mib(status.db_size_in_use_bytes) > 100.0;
+        openshift || mixin
+    })
+}
+
 fn fragmentation(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     status: &Status,
 ) -> Option<Finding> {
-    // Before 3.4 the size in use is not told.
-    if status.db_size_in_use_bytes <= 0 {
+    if !is_fragmented(status) {
         return None;
     }
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes)?;
-    #[allow(clippy::cast_precision_loss)]
-    let openshift = in_use < 0.55 && status.db_size_bytes as f64 >= 100.0e6;
-    let mixin = in_use < 0.5 && mib(status.db_size_in_use_bytes) > 100.0;
-    if !openshift && !mixin {
-        return None;
-    }
     let finding = FRAGMENTED
         .finding(
             member.subject(),
@@ -151,7 +153,7 @@ fn fragmentation(
                 (1.0 - in_use) * 100.0
             ),
         );
-    Some(defragment(view, member, finding, true))
+    Some(defragment(view, finding, true))
 }
 
 #[allow(clippy::cast_precision_loss)]

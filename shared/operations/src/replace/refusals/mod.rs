@@ -8,7 +8,7 @@ mod target;
 
 pub use diagnosis::model::{Refusal, RefusalId};
 
-use crate::replace::state::ReplacementState;
+use crate::replace::state::{ProcessState, ReplacementState};
 use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.
@@ -16,6 +16,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
     let mut found: Vec<_> = [
         target::check(state, &candidate),
+        target::unreplicated_writes(state, options),
         node::another_run(state, options),
         node::version(state, &candidate),
         node::unsupported_flags(state),
@@ -50,7 +51,32 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
         if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
             refusal.commands.push(state.node.words.unfreeze.clone());
         }
-        refusal.overridden = refusal.override_flag.is_some() && options.overrides(refusal.id);
     }
-    found
+    options.mark_overridden(found)
+}
+
+/// Adds to `found` what forbids stopping the member and renaming its data, if its node was reached.
+pub(crate) fn before_stop(
+    state: &ReplacementState,
+    options: &Options,
+    mut found: Vec<Refusal>,
+    is_reached: bool,
+) -> Vec<Refusal> {
+    found.extend(node::another_run(state, options));
+    if is_reached && state.process_state() != ProcessState::Absent {
+        found.extend(target::check(state, &state.candidate(options)));
+    }
+    // These only concern a new start.
+    let irrelevant = [
+        RefusalId::WouldFail,
+        RefusalId::JoinServer,
+        RefusalId::ConfigFile,
+    ];
+    let obstacles = state
+        .node
+        .obstacles
+        .iter()
+        .filter(|obstacle| !irrelevant.contains(&obstacle.refusal));
+    found.extend(obstacles.map(|it| Refusal::new(it.refusal, &it.sentence, &it.remedy)));
+    options.mark_overridden(found)
 }

@@ -52,6 +52,26 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
     Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy))
 }
 
+pub(super) fn unreplicated_writes(
+    state: &ReplacementState,
+    options: &engine::Options,
+) -> Option<Refusal> {
+    let (count, name) = (
+        state.unreplicated_writes,
+        base::shell::quote(&state.target.name),
+    );
+    let sentence = format!(
+        "`--force-new-cluster` removed {name}, and its log has {} that the running cluster lacks",
+        base::human::counted(count as u64, "write")
+    );
+    let remedy = format!(
+        "Clients may have been told that those writes succeeded. To keep them, stop the running \
+         members and run `{}`, which shows what that would lose instead.",
+        options.command(&format!("recover --dry-run --source {name}"))
+    );
+    (count > 0).then(|| Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
+}
+
 /// The evidence against a process that neither the list nor its data ties to this cluster.
 fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);

@@ -175,6 +175,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             notes: Vec::new(),
         },
         foreign_lock: None,
+        unreplicated_writes: 0,
         ca: None,
         earlier: None,
     }

@@ -60,6 +60,19 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
     })
 }
 
+/// Each API server's node, with the members that it uses.
+pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
+    let describe = |pod: &Pod| diagnosis::model::ApiServer {
+        node: pod
+            .spec
+            .iter()
+            .flat_map(|spec| spec.node_name.clone())
+            .collect(),
+        etcd_servers: etcd_servers(pod).iter().map(Endpoint::to_string).collect(),
+    };
+    objects.api_servers().map(describe).collect()
+}
+
 /// The servers that an API server's pod names; the value may be one list or the flag repeated.
 fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
     let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter());

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::PathBuf;
+
+use base::error::ShownError;
+use base::human::human_bytes;
+use clap::Args;
+use cli::output::{Printer, Style};
+use cluster::access::args::AccessArgs;
+use engine::interrupt::unless_stopped;
+use operations::backup;
+
+use crate::args::ReplaceArgs;
+use crate::exit;
+use crate::show::{self, Format};
+
+const EXAMPLES: &str = "\
+Examples:
+  # Save a verified snapshot of the current context's cluster
+  kubectl etcd-replace snapshot backup.db
+
+  # Save it in the snapshot directory, where `recover` looks for backups
+  kubectl etcd-replace snapshot --ssh ubuntu@10.0.0.1";
+
+#[derive(Args)]
+#[command(after_help = EXAMPLES)]
+pub struct SnapshotArgs {
+    /// The new file (default: in kubectl-etcd/snapshots in the XDG state directory)
+    pub file: Option<PathBuf>,
+    /// Output format
+    #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
+    pub output: Format,
+    #[command(flatten)]
+    pub access: AccessArgs,
+}
+
+pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError> {
+    let flags = ReplaceArgs {
+        access: args.access.clone(),
+        ..ReplaceArgs::default()
+    };
+    let saved = unless_stopped(backup::save(
+        flags.environment(printer)?,
+        args.file.as_deref(),
+    ))
+    .await?;
+    match args.output {
+        Format::Text => printer.data(&format!(
+            "{} {}: {} from {} at revision {}, with a verified checksum and pages",
+            Style::Good.paint("saved"),
+            saved.path.display(),
+            human_bytes(saved.bytes.cast_signed()),
+            saved.member,
+            saved.revision.unwrap_or_default(),
+        )),
+        format => show::data(printer, format, &saved)?,
+    }
+    if !saved.is_current {
+        printer.warning(&format!(
+            "{} had no quorum, so the snapshot may lack the latest writes",
+            saved.member
+        ));
+    }
+    printer.note(&format!(
+        "The file contains every Secret. A full backup also needs {}.",
+        saved.also_needed
+    ));
+    Ok(exit::DONE)
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What blocks the removal of a member. Health advises a removal only if nothing does.
+
+use base::shell::quote;
+
+use super::{Candidate, cluster, quorum, target};
+use crate::model::{ProcessState, Refusal, RefusalId};
+use crate::rules::is_stalled_learner;
+use crate::view::{ClusterView, MemberView, Target, labels, quorum_size};
+
+/// What is known about the machine of a member that is to be removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Machine {
+    /// The member can be stopped there.
+    Reached,
+    /// It is unreachable, and the operator states that it is gone.
+    Destroyed,
+    Unreachable,
+}
+
+impl<'a> ClusterView<'a> {
+    /// The evidence that a member's process is running.
+    pub fn sign_of_life(&self, member: &MemberView<'_>) -> Option<String> {
+        if member.is_own {
+            return Some("it responds to requests".to_owned());
+        }
+        let remote = format!("Remote=\"{}\"", member.id());
+        let is_connected = |peer: &&MemberView<'_>| {
+            let mut series = peer
+                .seen
+                .metrics
+                .value()
+                .into_iter()
+                .flat_map(|m| &m.now.values);
+            series.any(|(name, streams)| {
+                name.starts_with("etcd_network_active_peers")
+                    && name.contains(&remote)
+                    && *streams >= 1.0
+            })
+        };
+        match labels(self.own().filter(is_connected)).as_str() {
+            "" if self
+                .own()
+                .any(|peer| peer.health.is_healthy() && peer.leader() == Some(member.id())) =>
+            {
+                Some("it is the leader".to_owned())
+            }
+            "" => None,
+            peers => Some(format!("it is connected to {peers}")),
+        }
+    }
+
+    /// Whether the other members have Nodes in Kubernetes, and this one has none.
+    pub(crate) fn has_lost_its_node(&self, member: &MemberView<'_>) -> bool {
+        member.seen.node.is_none() && self.listed().any(|(_, other)| other.seen.node.is_some())
+    }
+
+    /// The `remove` command for a member, unless that would be refused.
+    pub fn remove_command(&self, member: &MemberView<'_>) -> Option<String> {
+        let entry = member.listed()?;
+        let candidate = Candidate::new(self.clone(), Target::of(Some(entry), None));
+        let is_visible = member
+            .seen
+            .process
+            .as_ref()
+            .is_some_and(|process| process.pod.is_none());
+        let machine = if is_visible {
+            Machine::Reached
+        } else {
+            Machine::Destroyed
+        };
+        // Another entry can have the same name or address, but not the same id.
+        let name = match entry.is_started() {
+            true => quote(&member.name_to_replace()),
+            false => entry.id.to_string(),
+        };
+        let mut command = format!("kubectl etcd-replace remove {name}");
+        if !is_visible && !candidate.is_joining() {
+            command += &format!(" --destroyed {name}");
+        }
+        candidate
+            .removal_blockers(machine)
+            .is_empty()
+            .then(|| self.commands().ours(&command))
+    }
+}
+
+impl Candidate<'_> {
+    /// Every blocker of removing the target without adding it again, the most fundamental first.
+    pub fn removal_blockers(&self, machine: Machine) -> Vec<Refusal> {
+        let Some(member) = self.member().filter(|member| member.listed().is_some()) else {
+            // Only its process and its data are left.
+            return [quorum::lost(self), target::more_data(self)]
+                .into_iter()
+                .flatten()
+                .collect();
+        };
+        let removing = Self {
+            removes: Some(member.id()),
+            ..self.clone()
+        };
+        let blockers = [
+            quorum::lost(self),
+            quorum::list_not_current(self),
+            self.managed_membership(member),
+            self.quorum_without_target(),
+            self.may_be_running(member, machine),
+            cluster::lists_differ(self),
+            cluster::removal_panic(&removing),
+        ];
+        blockers.into_iter().flatten().collect()
+    }
+
+    /// Whether the target is an entry that never started, or a learner.
+    pub fn is_joining(&self) -> bool {
+        self.entry()
+            .is_some_and(|entry| entry.is_learner || !entry.is_started())
+    }
+
+    /// Whether the other members keep the quorum if the target is stopped while it is still listed.
+    pub fn can_stop_first(&self) -> bool {
+        self.survivors().count() >= self.view.quorum.quorum
+    }
+
+    fn quorum_without_target(&self) -> Option<Refusal> {
+        let (voters, healthy) = (self.other_voters().count(), self.survivors().count());
+        if voters == 0 {
+            let id = RefusalId::SingleMember;
+            return Some(Refusal::new(id, id.title(), "Add another member first."));
+        }
+        let needed = quorum_size(voters);
+        let sentence = format!(
+            "after the removal, a quorum would need {needed} healthy members, but there would be {healthy}"
+        );
+        let remedy = format!(
+            "Bring back or remove {} first.",
+            labels(self.unhealthy_voters())
+        );
+        let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+        (healthy < needed && self.view.quorum_holds()).then(|| refusal.with(self.health_command()))
+    }
+
+    fn may_be_running(&self, member: &MemberView<'_>, machine: Machine) -> Option<Refusal> {
+        let (name, sign) = (member.label(), self.view.sign_of_life(member));
+        if self.is_joining() {
+            let has_failed = machine == Machine::Reached && self.process != ProcessState::Running;
+            let is_stuck = has_failed || (member.is_own && is_stalled_learner(&self.view, member));
+            let sentence = format!(
+                "{name} may still be joining the cluster: {}",
+                sign.filter(|_| !is_stuck)?
+            );
+            let remedy =
+                "Wait for the join to finish. To cancel it, stop etcd on that machine first.";
+            return Some(
+                Refusal::new(RefusalId::JoinInProgress, sentence, remedy)
+                    .with(self.health_command()),
+            );
+        }
+        match (machine, sign) {
+            (Machine::Reached, _) | (Machine::Destroyed, None) => None,
+            (_, Some(sign)) => Some(Refusal::new(
+                RefusalId::MemberRunning,
+                format!("member {name} is not gone: {sign}"),
+                "To remove a running member, reach its node with `--ssh USER@ADDRESS` or \
+                 `--docker-host URL`, so that it can be stopped. If the machine has just been \
+                 turned off, try again in ten seconds.",
+            )),
+            (Machine::Unreachable, None) => Some(
+                Refusal::new(
+                    RefusalId::NodeUnreachable,
+                    format!("the node of {name} is unreachable, so it is unknown whether that member is gone"),
+                    "Reach the node with `--ssh USER@ADDRESS`, or state that its machine is \
+                     permanently gone with `--destroyed`.",
+                )
+                .with(self.view.remove_command(member)),
+            ),
+        }
+    }
+}

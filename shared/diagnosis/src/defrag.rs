@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which members are worth defragmenting, and when that is safe.
+
+use std::time::Duration;
+
+use base::human::human_bytes;
+
+use crate::blockers::{Candidate, quorum};
+use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
+use crate::releases::{
+    DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
+};
+use crate::rules::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
+use crate::view::{ClusterView, MemberView, Target, labels};
+
+/// The rate behind the expected pause, and that of a slow disk, in bytes per second.
+const USUAL_RATE: u64 = 50_000_000;
+const SLOW_RATE: u64 = 20_000_000;
+/// kubeadm's liveness probe allows 8 failures, 10 s apart, with a timeout of 15 s.
+const PROBE_SECONDS: u64 = 95;
+/// A leader sends a snapshot to a member that is 5,000 entries behind. This leaves a margin.
+const MAX_LAG: u64 = 1_000;
+
+impl MemberView<'_> {
+    /// The bytes in use. Directly after a compaction, etcd can report far too many.
+    pub fn bytes_in_use(&self) -> u64 {
+        let in_use = self
+            .seen
+            .status
+            .value()
+            .map(|status| status.db_size_in_use_bytes);
+        let in_use = in_use.filter(|bytes| *bytes > 0);
+        in_use.map_or(self.database_bytes(), i64::unsigned_abs)
+    }
+
+    /// `None` if the quota is disabled, or the member did not respond.
+    pub fn quota_bytes(&self) -> Option<u64> {
+        Some(
+            quota_bytes(self, self.seen.status.value()?)?
+                .0
+                .unsigned_abs(),
+        )
+    }
+
+    /// Whether a NOSPACE alarm would soon return if it were disarmed now.
+    pub fn is_nearly_full(&self) -> bool {
+        self.quota_bytes()
+            .is_some_and(|quota| self.database_bytes() >= quota / 10 * 9)
+    }
+
+    /// Whether at least a tenth of its file is free.
+    pub fn may_shrink(&self) -> bool {
+        self.seen.status.value().is_some_and(may_shrink)
+    }
+
+    /// Whether health reports a finding that a defragmentation of this member resolves.
+    pub fn needs_defrag(&self) -> bool {
+        let status = self.seen.status.value();
+        status.is_some_and(|status| {
+            is_fragmented(status) || (is_near_quota(self, status) && may_shrink(status))
+        })
+    }
+
+    pub fn expected_defrag_pause(&self) -> Duration {
+        Duration::from_secs(self.bytes_in_use() / USUAL_RATE + 1)
+    }
+
+    /// Whether the kubelet could kill it during a defragmentation on a slow disk.
+    pub fn defrag_may_outlast_probe(&self) -> bool {
+        let has_probe = self
+            .seen
+            .process
+            .as_ref()
+            .is_none_or(|process| process.is_kubelet_managed());
+        has_probe && self.bytes_in_use() / SLOW_RATE >= PROBE_SECONDS
+    }
+}
+
+impl ClusterView<'_> {
+    pub fn has_nospace_alarm(&self) -> bool {
+        self.alarms()
+            .iter()
+            .any(|alarm| alarm.kind == AlarmKind::NoSpace)
+    }
+
+    /// Whether a member is so far behind that it could be sent a snapshot.
+    pub fn is_behind(&self, member: &MemberView<'_>) -> bool {
+        let applied =
+            |member: &MemberView<'_>| Some(member.seen.status.value()?.raft_applied_index);
+        let newest = self.own().filter_map(applied).max().unwrap_or(0);
+        applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG)
+    }
+
+    /// Every blocker of a defragmentation, the most fundamental first.
+    pub fn defrag_blockers(&self) -> Vec<Refusal> {
+        if let Some(lost) = quorum::lost(&Candidate::new(self.clone(), Target::default())) {
+            return vec![lost];
+        }
+        let health = || [self.commands().health_command()];
+        let mut blockers = Vec::new();
+        let unhealthy = labels(self.voters().filter(|member| !member.health.is_healthy()));
+        if !unhealthy.is_empty() {
+            let sentence = format!(
+                "a member serves nothing while it is defragmented, and these are not healthy: {unhealthy}"
+            );
+            let remedy = "Repair or remove them first.";
+            blockers
+                .push(Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with(health()));
+        }
+        if self
+            .alarms()
+            .iter()
+            .any(|alarm| alarm.kind == AlarmKind::Corrupt)
+        {
+            let (sentence, remedy) = (
+                "a CORRUPT alarm is active",
+                "Repair the member whose data differs first.",
+            );
+            blockers
+                .push(Refusal::new(RefusalId::CorruptSurvivor, sentence, remedy).with(health()));
+        }
+        blockers.extend(self.voters().find_map(|member| self.defrag_defect(member)));
+        blockers
+    }
+
+    fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        let version = member.seen.version()?;
+        let defects = [
+            (
+                DEFRAG_CORRUPTS_DATA,
+                true,
+                "a defragmentation can corrupt its data",
+                "",
+            ),
+            (
+                INCONSISTENT_AFTER_DEFRAG_CRASH,
+                member.defrag_may_outlast_probe(),
+                "its data can become inconsistent if its liveness probe kills it during the pause",
+                " Otherwise stop it and use `etcdutl defrag`.",
+            ),
+            (
+                DEFRAG_RACES_SNAPSHOT,
+                self.is_behind(member),
+                "it is far behind the leader, and a snapshot that arrives during the defragmentation can corrupt its data",
+                " Otherwise wait until it has caught up.",
+            ),
+        ];
+        defects
+            .into_iter()
+            .find_map(|(releases, applies, risk, otherwise)| {
+                let fixed = releases.fixed_in(version).filter(|_| applies)?;
+                let sentence = format!("{} runs etcd {version}: {risk}", member.label());
+                Some(Refusal::new(
+                    RefusalId::DefragDefect,
+                    sentence,
+                    format!("Upgrade it to {fixed} or later.{otherwise}"),
+                ))
+            })
+    }
+
+    /// The refusal to disarm the alarm. `largest` describes what uses the space.
+    pub fn over_quota(&self, largest: &[String]) -> Option<Refusal> {
+        let member = self.voters().find(|member| member.is_nearly_full())?;
+        let (size, quota) = (member.database_bytes(), member.quota_bytes()?);
+        let new = size
+            .max(quota)
+            .saturating_mul(2)
+            .next_multiple_of(1 << 20)
+            .min((8 << 30).max(size + (1 << 30)));
+        let setting = match self.observation.distribution() {
+            Some(Distribution::Kubeadm) => format!("add `--quota-backend-bytes={new}` to /etc/kubernetes/manifests/etcd.yaml, and to `etcd.local.extraArgs` in the kubeadm-config ConfigMap"),
+            Some(Distribution::Kubespray) => format!("set `etcd_quota_backend_bytes: \"{new}\"` in the inventory and run `cluster.yml --tags=etcd`"),
+            Some(Distribution::Rke1) => format!("set `services.etcd.extra_args.quota-backend-bytes: {new}` in cluster.yml and run `rke up`"),
+            Some(Distribution::Rke2 | Distribution::K3s) => format!("add `quota-backend-bytes={new}` to `etcd-arg` in the server's config.yaml and restart the service"),
+            Some(Distribution::Talos) => format!("set `cluster.etcd.extraArgs.quota-backend-bytes: \"{new}\"` in the machine configuration and reboot"),
+            Some(Distribution::K0s) => format!("set `spec.storage.etcd.extraArgs.quota-backend-bytes: \"{new}\"` in k0s.yaml and restart k0s"),
+            Some(Distribution::Kops) => format!("set `ETCD_QUOTA_BACKEND_BYTES={new}` in `etcdClusters[].manager.env` and update the cluster"),
+            Some(Distribution::OpenShift) => "raise `spec.backendQuotaGiB` of the `etcd/cluster` object, if your release supports it".to_owned(),
+            _ => format!("set `--quota-backend-bytes={new}` or `ETCD_QUOTA_BACKEND_BYTES={new}` and restart it"),
+        };
+        let sentence = format!(
+            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm stays active",
+            member.label(),
+            human_bytes(size.cast_signed()),
+            human_bytes(quota.cast_signed())
+        );
+        let uses: String = largest.iter().map(|line| format!("\n  {line}")).collect();
+        let remedy = format!(
+            "No key was deleted. Before the compaction, these used the most space:{uses}\nDelete what you do \
+             not need, which works during the alarm. Or raise the quota, one member at a time: {setting}. \
+             Then run this command again."
+        );
+        Some(
+            Refusal::new(RefusalId::OverQuota, sentence, remedy)
+                .with([self.commands().defrag_command()]),
+        )
+    }
+}

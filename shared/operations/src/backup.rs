@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `snapshot`: saves a verified snapshot. It changes nothing in the cluster, so it needs no journal.
+
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+use cli::system::make_private_folder;
+use diagnosis::model::{ClusterId, Distribution};
+use diagnosis::view::ClusterView;
+use engine::journal::Run;
+use engine::{Context, Environment, Failure, Kind};
+use serde::Serialize;
+
+use crate::steps::{check_space, save_snapshot};
+
+#[derive(Debug, Serialize)]
+pub struct Backup {
+    schema: &'static str,
+    pub path: PathBuf,
+    pub cluster_id: Option<ClusterId>,
+    pub member: String,
+    pub revision: Option<i64>,
+    pub bytes: u64,
+    pub sha256: String,
+    /// False if the member had no quorum, so that the snapshot may lack the latest writes.
+    pub is_current: bool,
+    /// What else is needed to restore the whole Kubernetes cluster.
+    pub also_needed: &'static str,
+}
+
+/// Removes the incomplete file when the command ends for any reason, including Ctrl-C.
+struct PartialFile(PathBuf);
+
+impl Drop for PartialFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+/// Saves a snapshot of the most advanced member to `file`, or else to the snapshot directory.
+pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backup, ShownError> {
+    if let Some(file) = file.filter(|file| file.symlink_metadata().is_ok()) {
+        return Err(
+            ShownError::usage(format!("\"{}\" already exists", file.display()))
+                .hinted("name a new file, because a backup is never overwritten"),
+        );
+    }
+    let run = Run::new(Kind::default(), "snapshot");
+    let context = Context::new(
+        environment.cluster(),
+        environment.options,
+        environment.printer,
+        run,
+    );
+    let observation = context.cluster.observe_without_hashes().await?;
+    let view = ClusterView::new(&observation);
+    let source = view
+        .own()
+        .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
+        .max_by_key(|member| {
+            let status = member.seen.status.value();
+            (
+                member.health.is_healthy(),
+                status.map(|status| status.raft_applied_index),
+            )
+        });
+    let source = source.ok_or_else(|| {
+        ShownError::failed("no member responds that could send a snapshot").hinted(format!(
+            "find out why:\n  {}",
+            context.options.health_command()
+        ))
+    })?;
+    let (run, cluster) = (context.run(), observation.cluster_id.unwrap_or_default());
+    let path = match file {
+        Some(file) => std::path::absolute(file),
+        None => {
+            let directory = context.options.snapshot_dir();
+            make_private_folder(&directory)
+                .map(|()| directory.join(format!("etcd-{cluster}-{}.db", run.stamp)))
+        }
+    };
+    let path = path.map_err(|error| {
+        ShownError::failed("cannot prepare the directory of the snapshot").caused_by(error)
+    })?;
+    let partial = PartialFile(path.with_file_name(format!(".etcd-{}.db.part", run.run)));
+    let saved = async {
+        check_space(path.parent().unwrap_or(&path), source.database_bytes())?;
+        let client = context.cluster.client(source.endpoint()).await?;
+        save_snapshot(&context, &client, source.label(), &partial.0, &path).await
+    };
+    // The advice of these refusals concerns the operations, which keep a damaged file.
+    let saved = saved.await.map_err(|failure| match failure {
+        Failure::Refused(refusals) => {
+            let sentences: Vec<_> = refusals
+                .into_iter()
+                .map(|refusal| refusal.sentence)
+                .collect();
+            ShownError::failed(sentences.join("; ")).hinted(format!(
+                "no file was left. Check the directory, and the member:\n  {}",
+                context.options.health_command()
+            ))
+        }
+        other => other.into_error(),
+    })?;
+    let content = saved.report.state.and_then(|state| state.content);
+    Ok(Backup {
+        schema: "kubectl-etcd/snapshot-report/v1",
+        path,
+        cluster_id: observation.cluster_id,
+        member: source.label().to_owned(),
+        revision: content.map(|content| content.current_revision),
+        bytes: saved.sum.bytes,
+        sha256: saved.sum.trailer.computed_sha256,
+        is_current: source.health.is_healthy(),
+        also_needed: also_needed(observation.distribution()),
+    })
+}
+
+fn also_needed(distribution: Option<Distribution>) -> &'static str {
+    match distribution {
+        Some(Distribution::Kubeadm) => {
+            "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
+        }
+        Some(Distribution::Kubespray) => {
+            "the inventory, /etc/kubernetes/ssl and /etc/ssl/etcd/ssl, which have the CA keys, and any encryption configuration"
+        }
+        Some(Distribution::Rke1) => {
+            "cluster.yml and cluster.rkestate, which has the certificates and the encryption configuration"
+        }
+        Some(Distribution::Rke2) => {
+            "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted"
+        }
+        Some(Distribution::K3s) => {
+            "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted"
+        }
+        Some(Distribution::Talos) => {
+            "the machine configuration, which has the CA keys and the encryption secret"
+        }
+        Some(Distribution::K0s) => "the certificates and manifests, which `k0s backup` saves",
+        Some(Distribution::OpenShift) => "the static pod resources, which cluster-backup.sh saves",
+        _ => {
+            "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
+        }
+    }
+}

@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `defrag`: frees space in the members' databases, and clears a NOSPACE alarm.
+
+mod operation;
+mod report;
+mod steps;
+
+pub use operation::Defrag;

@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a defragmentation, and its state between them.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::human::human_bytes;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
+use diagnosis::view::{ClusterView, MemberView, Target};
+use engine::journal::{Outcome, Run, load_all};
+use engine::{
+    Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
+};
+use futures_util::future::join_all;
+use node::view::LockHolder;
+
+use super::steps::{Compact, Defragment, Disarm, Verify};
+use crate::nodes;
+use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
+
+/// The space that must remain free beside the new database, for the log and other files.
+const MARGIN_BYTES: u64 = 128_000_000;
+
+pub struct Defrag {
+    pub(super) context: Context,
+    pub(super) observation: Observation,
+    /// The members to defragment, the leader last.
+    pub(super) members: Vec<Member>,
+    /// Whether the NOSPACE alarm was active when this process began.
+    pub(super) had_alarm: bool,
+    /// Why the members' data was not compared at the end, if it was not.
+    pub(super) not_compared: Option<String>,
+    foreign_lock: Option<LockHolder>,
+    /// When this process began, for the name of its snapshot.
+    opened: String,
+}
+
+#[derive(Clone)]
+pub(super) struct Member {
+    pub id: MemberId,
+    pub name: String,
+    /// The size of its database when this process began.
+    pub bytes: u64,
+    /// The free space on its disk. `None` if its node was not reached.
+    pub free_bytes: Option<u64>,
+}
+
+impl Defrag {
+    /// Selects the member `name`, or else all members that are worth defragmenting. An unfinished run
+    /// on the same cluster is continued.
+    pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
+        let cluster = environment.cluster();
+        let observation = cluster.observe_without_hashes().await?;
+        let id = observation
+            .cluster_id
+            .map(|id| id.to_string())
+            .unwrap_or_default();
+        let mut run = Run {
+            cluster: id,
+            ..Run::new(Kind::Defrag, name.unwrap_or("defrag"))
+        };
+        if let Some(name) = name {
+            let located = target::find(&observation, name, false)?;
+            let entry = ClusterView::new(&observation)
+                .member_of(&located.target)
+                .and_then(MemberView::listed);
+            let voter = entry.filter(|entry| !entry.is_learner);
+            let voter = voter
+                .ok_or_else(|| ShownError::usage(format!("\"{name}\" is not a voting member")))?;
+            (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
+        }
+        let is_same = |other: &Run| {
+            other.is_unfinished()
+                && (other.operation, &other.cluster, other.old_id)
+                    == (run.operation, &run.cluster, run.old_id)
+        };
+        let unfinished = load_all(&environment.options.runs)?
+            .into_iter()
+            .find(is_same);
+        let context = Context::new(
+            cluster,
+            environment.options,
+            environment.printer,
+            unfinished.unwrap_or(run),
+        );
+        Ok(Self::new(context, observation).await)
+    }
+
+    pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
+        let cluster = environment.cluster();
+        let observation = cluster.observe_without_hashes().await?;
+        run.check_cluster(&observation)?;
+        let context = Context::new(
+            cluster,
+            environment.options,
+            environment.printer,
+            run.clone(),
+        );
+        Ok(Self::new(context, observation).await)
+    }
+
+    async fn new(mut context: Context, observation: Observation) -> Self {
+        context.set_peers(&observation, &Target::default());
+        // An unfinished run may be days old.
+        context.run_mut().snapshot = None;
+        let (view, run) = (ClusterView::new(&observation), context.run());
+        let had_alarm = view.has_nospace_alarm();
+        let mut selected: Vec<_> = view
+            .voters()
+            .filter(|member| match run.old_id {
+                Some(id) => member.id() == id && (had_alarm || member.may_shrink()),
+                None => had_alarm || member.needs_defrag(),
+            })
+            .collect();
+        selected.sort_by_key(|member| member.leader() == Some(member.id()));
+        let members = join_all(selected.into_iter().map(async |member| Member {
+            id: member.id(),
+            name: member.label().to_owned(),
+            bytes: member.database_bytes(),
+            free_bytes: free_bytes(&context, &observation, member).await,
+        }))
+        .await;
+        let lock = context
+            .cluster
+            .lock_holder(&observation)
+            .await
+            .unwrap_or_default();
+        Self {
+            foreign_lock: lock.filter(|holder| holder.run != run.run),
+            opened: engine::stamp(jiff::Timestamp::now()),
+            not_compared: None,
+            members,
+            had_alarm,
+            observation,
+            context,
+        }
+    }
+
+    pub(super) fn view(&self) -> ClusterView<'_> {
+        ClusterView::new(&self.observation)
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.members.is_empty() || self.context.has_begun()
+    }
+
+    /// etcd writes the new database beside the old one, and older releases panic if that fails.
+    fn no_room(&self, member: &Member) -> Option<Refusal> {
+        let needed = self.view().member(member.id)?.bytes_in_use() + MARGIN_BYTES;
+        let free = member.free_bytes.filter(|free| *free < needed)?;
+        let sentence = format!(
+            "the disk of {} has {} free, but a copy of its data needs up to {}",
+            member.name,
+            human_bytes(free.cast_signed()),
+            human_bytes(needed.cast_signed())
+        );
+        Some(Refusal::new(
+            RefusalId::NoRoom,
+            sentence,
+            "Free up space on that disk.",
+        ))
+    }
+}
+
+async fn free_bytes(
+    context: &Context,
+    observation: &Observation,
+    member: &MemberView<'_>,
+) -> Option<u64> {
+    let located = nodes::located(member);
+    let node = nodes::reach(
+        context,
+        &nodes::request(context, observation, &located),
+        false,
+    )
+    .await;
+    let data = node.ok()??.manager.observe().await.ok()?.data;
+    (data.total_bytes > 0).then_some(data.free_bytes)
+}
+
+#[async_trait(?Send)]
+impl Operation for Defrag {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        self.describe_plan()
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        if !self.has_work() {
+            return Vec::new();
+        }
+        let mut steps: Steps<Self> = vec![
+            Box::new(Observe {
+                effect: "Check every member. This changes nothing.".to_owned(),
+            }),
+            Box::new(Lock { data_dir: None }),
+            Box::new(Snapshot {
+                stamp: self.opened.clone(),
+            }),
+            Box::new(Compact),
+        ];
+        for (position, member) in self.members.iter().enumerate() {
+            if position + 1 == self.members.len() {
+                steps.push(Box::new(MoveLeader {
+                    from: Some(member.id),
+                }));
+            }
+            steps.push(Box::new(Defragment(member.clone())));
+        }
+        steps.push(Box::new(Disarm));
+        steps.push(Box::new(Verify));
+        steps
+    }
+
+    fn can_roll_back(&self) -> bool {
+        false
+    }
+
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        let sentence = "nothing to roll back: a defragmentation changes no key; the run is closed";
+        Ok((Outcome::Withdrawn, sentence.to_owned()))
+    }
+
+    /// Every member is complete between two steps, so a refused run is simply closed.
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        Ok(Some(
+            match self.context.run().furthest > Some(StepId::Snapshot) {
+                true => Outcome::Withdrawn,
+                false => Outcome::Refused,
+            },
+        ))
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        Ok(self.describe_result())
+    }
+}
+
+#[async_trait(?Send)]
+impl OnCluster for Defrag {
+    fn candidate(&self) -> Candidate<'_> {
+        Candidate::new(self.view(), Target::default())
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        let mut found = self.view().defrag_blockers();
+        found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        found.extend(
+            self.members
+                .iter()
+                .filter_map(|member| self.no_room(member)),
+        );
+        // Without a quorum, the sizes that led to an empty plan are not known to be current.
+        found.retain(|refusal| self.has_work() || refusal.id == RefusalId::QuorumLost);
+        self.context.options.mark_overridden(found)
+    }
+
+    /// A hash reads the whole database, so only the last step asks for one.
+    async fn observe(&mut self, _: bool) -> Result<(), Failure> {
+        self.observation = self.context.observe(false).await?;
+        Ok(())
+    }
+}

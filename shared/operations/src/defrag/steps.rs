@@ -1,0 +1,285 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps that only a defragmentation has.
+
+use std::time::Instant;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::human::{counted, human_bytes};
+use base::retry::Retry;
+use cluster::etcd::EtcdError;
+use diagnosis::model::{AlarmKind, RefusalId};
+use engine::journal::Event;
+use engine::{Failure, Step, StepId, StepText, refuse};
+use etcd_files::{CheckOptions, check_file};
+
+use super::Defrag;
+use super::operation::Member;
+use crate::steps::{MoveLeader, OnCluster as _};
+
+/// How long the members may take to agree on a revision at which their hashes can be compared.
+const COMPARE_SECONDS: u32 = 10;
+
+/// Discards old revisions during an alarm. Otherwise that is left to the API server, because watchers
+/// that lag behind a compaction must list everything again.
+pub struct Compact;
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Compact {
+    fn id(&self) -> StepId {
+        StepId::Compact
+    }
+
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        !defrag.view().has_nospace_alarm()
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let revision = defrag.view().revision().unwrap_or_default();
+        let effect = format!("Discard the revisions before {revision}. Current values are kept.");
+        StepText::new(
+            effect,
+            [defrag
+                .candidate()
+                .etcdctl(&format!("compact --physical {revision}"))],
+        )
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        let context = &defrag.context;
+        let revision = context.survivor().await?.read(false).await?.header.revision;
+        // Each member responds when its own compaction has finished, even if it rejects the repeat.
+        for member in defrag.view().voters() {
+            context.may_change().await?;
+            let client = context.cluster.client(member.endpoint()).await?;
+            match client
+                .with_timeout(context.options.wait())
+                .compact(revision)
+                .await
+            {
+                Err(EtcdError::Server { message, .. })
+                    if message.contains("has been compacted") => {}
+                other => other?,
+            }
+        }
+        defrag.observe(false).await
+    }
+}
+
+pub struct Defragment(pub Member);
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Defragment {
+    fn id(&self) -> StepId {
+        StepId::Defragment
+    }
+
+    fn member(&self) -> Option<String> {
+        Some(self.0.name.clone())
+    }
+
+    /// After a compaction, the reported free space is too small, so the journal must agree.
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        let (view, done) = (defrag.view(), defrag.context.run().done);
+        let is_small = view
+            .member(self.0.id)
+            .is_some_and(|m| !m.may_shrink() && !m.is_nearly_full());
+        is_small && done.contains(&(StepId::Defragment, self.member()))
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let effect = format!(
+            "Defragment {}, and wait until it has caught up.",
+            self.0.name
+        );
+        let command = defrag
+            .view()
+            .commands()
+            .etcdctl(Some(self.0.id), "--command-timeout=10m defrag");
+        StepText::new(effect, [command])
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        let Member { id, name, .. } = &self.0;
+        defrag.recheck().await?;
+        // An election may have made this member the leader since the plan.
+        let transfer = MoveLeader { from: Some(*id) };
+        if !transfer.is_done(defrag) {
+            transfer.run(defrag).await?;
+        }
+        let (context, view) = (&defrag.context, defrag.view());
+        let member = view
+            .member(*id)
+            .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
+        context.may_change().await?;
+        let client = context.cluster.client(member.endpoint()).await?;
+        // The member continues after a client's timeout, so an error must never lead to the next one.
+        let failed = |error: EtcdError| {
+            ShownError::failed(format!("the defragmentation of {name} did not finish"))
+                .caused_by(error)
+                .hinted(format!(
+                    "No other member was paused. Check this one before you resume:\n  {}",
+                    context.options.health_command()
+                ))
+        };
+        client
+            .with_timeout(context.options.wait())
+            .defragment()
+            .await
+            .map_err(failed)?;
+        let (_progress, began) = (
+            context.progress("waiting for the member to catch up", None),
+            Instant::now(),
+        );
+        loop {
+            defrag.observe(false).await?;
+            let view = defrag.view();
+            if view
+                .member(*id)
+                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m))
+            {
+                return Ok(());
+            }
+            if began.elapsed() > defrag.context.options.wait() {
+                return Err(Failure::failed(format!(
+                    "{name} has not caught up after its defragmentation"
+                )));
+            }
+            defrag.context.pause().await?;
+        }
+    }
+}
+
+/// Disarms the NOSPACE alarms once no member would raise one again.
+pub struct Disarm;
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Disarm {
+    fn id(&self) -> StepId {
+        StepId::Disarm
+    }
+
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        !defrag.view().has_nospace_alarm()
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let effect = "If every member is below 90% of its quota, disarm the NOSPACE alarm.";
+        StepText::new(effect, [defrag.candidate().etcdctl("alarm disarm")])
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        defrag.recheck().await?;
+        let (context, view) = (&defrag.context, defrag.view());
+        if view.voters().any(|member| member.is_nearly_full()) {
+            if context.run().old_id.is_some() {
+                context.warn("only one member was defragmented. Run the command without a name to include all");
+            }
+            view.over_quota(&largest_prefixes(defrag).await)
+                .map_or(Ok(()), refuse)?;
+        }
+        for alarm in view
+            .alarms()
+            .into_iter()
+            .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
+        {
+            context.may_change().await?;
+            context.survivor().await?.disarm(alarm).await?;
+            context.write(Event::Disarmed {
+                id: alarm.member_id,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// What uses the space in this run's snapshot.
+async fn largest_prefixes(defrag: &Defrag) -> Vec<String> {
+    let path = defrag.context.run().snapshot;
+    let read = move || {
+        check_file(&path?, CheckOptions::default(), &|_| {})
+            .ok()?
+            .state?
+            .content
+    };
+    let content = tokio::task::spawn_blocking(read).await.ok().flatten();
+    let largest = content
+        .into_iter()
+        .flat_map(|content| content.largest_by_bytes)
+        .take(5);
+    let line = |prefix: etcd_files::PrefixUse| {
+        let (bytes, name) = (
+            human_bytes(prefix.bytes.cast_signed()),
+            prefix.resource.unwrap_or(prefix.prefix),
+        );
+        format!(
+            "{name}: {bytes} in {}",
+            counted(prefix.revisions, "revision")
+        )
+    };
+    largest.map(line).collect()
+}
+
+pub struct Verify;
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Verify {
+    fn id(&self) -> StepId {
+        StepId::Verify
+    }
+
+    fn is_done(&self, _: &Defrag) -> bool {
+        false
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let effect =
+            "Test a write, check that all members hold the same data, and release the lock.";
+        StepText::new(
+            effect,
+            [defrag.candidate().etcdctl("endpoint hashkv --cluster")],
+        )
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        defrag.context.test_write().await?;
+        let mut retry = Retry::for_seconds(COMPARE_SECONDS);
+        loop {
+            defrag.observation = defrag.context.observe(true).await?;
+            if !defrag.candidate().should_compare_again() || !retry.again() {
+                break;
+            }
+            defrag.context.pause().await?;
+        }
+        let (candidate, health) = (defrag.candidate(), defrag.context.options.health_command());
+        let hashes = candidate.survivor_hashes();
+        let problem = match candidate
+            .view
+            .defrag_blockers()
+            .into_iter()
+            .find(|it| it.id != RefusalId::DefragDefect)
+        {
+            Some(blocker) => Some(blocker.sentence),
+            None if hashes.differs() => Some(format!(
+                "the members hold different data: {}",
+                hashes.describe()
+            )),
+            None => candidate
+                .view
+                .has_nospace_alarm()
+                .then(|| "the NOSPACE alarm has returned".to_owned()),
+        };
+        if let Some(problem) = problem {
+            return Err(ShownError::failed(problem)
+                .hinted(format!("Check the cluster:\n  {health}"))
+                .into());
+        }
+        let missing = hashes
+            .missing
+            .first()
+            .map(|(member, why)| format!("{}: {why}", member.label()));
+        defrag.not_compared = missing;
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reaches the node of a member, for operations that can also work without it.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use base::error::ShownError;
+use cluster::machine::Machine;
+use diagnosis::model::{Observation, ProcessKind};
+use diagnosis::view::{MemberView, Target};
+use engine::Context;
+use engine::target::Located;
+use node::{MemberManager, NodeRequest, Opened};
+
+pub struct ReachedNode {
+    pub manager: Rc<dyn MemberManager>,
+    /// The machine, if it was reached over ssh or is this one.
+    pub machine: Option<Arc<dyn Machine>>,
+}
+
+pub fn located(member: &MemberView<'_>) -> Located {
+    let process = member.seen.process.clone();
+    Located {
+        target: Target::of(member.listed(), process.as_ref()),
+        process,
+    }
+}
+
+pub fn request<'a>(
+    context: &'a Context,
+    observation: &'a Observation,
+    located: &'a Located,
+) -> NodeRequest<'a> {
+    NodeRequest {
+        settings: context.cluster.settings(),
+        observation,
+        target: &located.target,
+        named: &located.target.name,
+        process: located.process.as_ref(),
+        aside_dir: None,
+        run: &context.holder.run,
+    }
+}
+
+/// `None` if the access in use does not lead to the member's process. A privileged helper pod is only
+/// started with `may_use_pod`.
+pub async fn reach(
+    context: &Context,
+    request: &NodeRequest<'_>,
+    may_use_pod: bool,
+) -> Result<Option<ReachedNode>, ShownError> {
+    let machine = request.discovered_node().and_then(|node| node.machine.ok());
+    let is_container = request.process.is_some_and(|process| {
+        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+    });
+    if machine.is_none() && !is_container && !may_use_pod {
+        return Ok(None);
+    }
+    Ok(
+        match context.cluster.open_node(request, &context.options).await? {
+            Opened::Ready(manager) => Some(ReachedNode {
+                manager: manager.into(),
+                machine,
+            }),
+            Opened::Refused(_) => None,
+        },
+    )
+}

@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `remove`: takes a member out of the cluster without adding another.
+
+mod open;
+mod operation;
+mod report;
+
+pub use open::Request;
+pub use operation::Removal;

@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the member to remove, and its node if that can be reached. Nothing is changed.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use diagnosis::blockers::{Candidate, Machine};
+use diagnosis::model::Observation;
+use diagnosis::view::{ClusterView, Target};
+use engine::journal::{Run, definition_in, load_all};
+use engine::target::{self, Located};
+use engine::{Context, Environment, Kind};
+use node::NodeRequest;
+use node::view::{NodeView, RuntimeState};
+use serde::{Deserialize, Serialize};
+
+use super::Removal;
+use crate::nodes;
+use crate::replace::state::ReplacementState;
+
+/// A member that was just added connects within this time, if its process has been started.
+const JOIN_TIME: Duration = Duration::from_secs(5);
+
+pub struct Request<'a> {
+    pub name: &'a str,
+    /// The values of `--destroyed`.
+    pub destroyed: &'a [String],
+    /// Whether the user will have to type the member's name, which states the same as `--destroyed`.
+    pub is_prompted: bool,
+}
+
+/// `removal.json`, which describes the member after its entry is gone.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub target: Target,
+    /// The Kubernetes name of its node.
+    pub node: String,
+    /// Whether the member is stopped on its node.
+    pub stops_member: bool,
+}
+
+impl Record {
+    pub const FILE: &str = "removal.json";
+}
+
+impl Removal {
+    pub async fn open(environment: Environment, request: Request<'_>) -> Result<Self, ShownError> {
+        let Request {
+            name,
+            destroyed,
+            is_prompted,
+        } = request;
+        let cluster = environment.cluster();
+        let mut runs = load_all(&environment.options.runs)?;
+        runs.retain(|run| run.operation == Kind::Remove && run.is_unfinished());
+        let found = target::locate(&cluster, name, None, |_| None).await;
+        let is_same = |run: &&Run| match &found {
+            Ok((observation, _, located)) => located.is_of(run, name, observation.cluster_id),
+            Err(_) => run.is_called(name),
+        };
+        if let Some(run) = runs.iter().find(is_same) {
+            return Self::reopen(environment, run, destroyed).await;
+        }
+        let (mut observation, _, located) = found?;
+        check_destroyed(&observation, &located, name, destroyed)?;
+        if Candidate::new(ClusterView::new(&observation), located.target.clone()).is_joining() {
+            tokio::time::sleep(JOIN_TIME).await;
+            observation = cluster.observe_members(false).await?;
+        }
+        let candidate = Candidate::new(ClusterView::new(&observation), located.target.clone());
+        let label = candidate.entry().map(|entry| match entry.is_started() {
+            true => entry.name.clone(),
+            false => entry.id.to_string(),
+        });
+        let run = Run {
+            member: label
+                .or(Some(located.target.name.clone()).filter(|own| !own.is_empty()))
+                .unwrap_or_else(|| name.to_owned()),
+            cluster: observation
+                .cluster_id
+                .map(|id| id.to_string())
+                .unwrap_or_default(),
+            old_id: candidate.entry().map(|entry| entry.id),
+            ..Run::new(Kind::Remove, name)
+        };
+        let (node, is_optional) = (candidate.node_name(), candidate.is_joining());
+        let context = Context::new(cluster, environment.options, environment.printer, run);
+        let record = Record {
+            target: located.target.clone(),
+            node,
+            stops_member: false,
+        };
+        let mut removal = Self::new(context, observation, record).await;
+        removal
+            .reach_node(&located, destroyed.is_empty(), is_optional)
+            .await?;
+        removal.record.stops_member = removal.context.node.is_some();
+        if removal.machine == Machine::Unreachable && (is_prompted || !destroyed.is_empty()) {
+            removal.machine = Machine::Destroyed;
+        }
+        Ok(removal)
+    }
+
+    pub(crate) async fn reopen(
+        mut environment: Environment,
+        run: &Run,
+        destroyed: &[String],
+    ) -> Result<Self, ShownError> {
+        let record: Record = run.read_json(Record::FILE)?;
+        environment.reach_node_of(run);
+        let cluster = environment.cluster();
+        // After the removal, a member that is gone cannot be found any more.
+        let (observation, located) =
+            match target::locate(&cluster, &run.named, Some(run), |_| None).await {
+                Ok((observation, _, located)) => (observation, located),
+                Err(_) => (cluster.observe_fully().await?, Located::default()),
+            };
+        run.check_cluster(&observation)?;
+        let located = Located {
+            target: record.target.clone(),
+            ..located
+        };
+        check_destroyed(&observation, &located, &run.named, destroyed)?;
+        let mut context = Context::new(
+            cluster,
+            environment.options,
+            environment.printer,
+            run.clone(),
+        );
+        context.open_journal()?;
+        // Until the member is removed, a newer snapshot is a better one.
+        let is_listed = observation
+            .listed()
+            .any(|(entry, _)| Some(entry.id) == run.old_id);
+        context
+            .run_mut()
+            .snapshot
+            .take_if(|path| is_listed || !path.is_file());
+        let mut removal = Self::new(context, observation, record).await;
+        removal.state.continue_run(run);
+        removal.definition = definition_in(&run.folder)?.filter(|_| run.restart_policy.is_some());
+        if removal.record.stops_member {
+            removal
+                .reach_node(&located, destroyed.is_empty(), false)
+                .await?;
+        }
+        if removal.machine == Machine::Unreachable
+            && (!removal.record.stops_member || !destroyed.is_empty())
+        {
+            removal.machine = Machine::Destroyed;
+        }
+        Ok(removal)
+    }
+
+    async fn new(mut context: Context, observation: Observation, record: Record) -> Self {
+        context.set_peers(&observation, &record.target);
+        let stops_first =
+            Candidate::new(ClusterView::new(&observation), record.target.clone()).can_stop_first();
+        Self {
+            state: ReplacementState::new(
+                &context.cluster,
+                observation,
+                record.target.clone(),
+                NodeView::default(),
+            )
+            .await,
+            opened: engine::stamp(jiff::Timestamp::now()),
+            machine: Machine::Unreachable,
+            definition: None,
+            api_servers: None,
+            stops_first,
+            context,
+            record,
+        }
+    }
+
+    /// With `is_optional`, a node on which nothing can be changed counts as unreachable.
+    async fn reach_node(
+        &mut self,
+        located: &Located,
+        may_use_pod: bool,
+        is_optional: bool,
+    ) -> Result<(), ShownError> {
+        let (observation, run) = (&self.state.observation, self.context.run());
+        let mut nodes = observation
+            .kubernetes
+            .iter()
+            .flat_map(|kubernetes| &kubernetes.nodes);
+        let is_ready = nodes.any(|node| node.name == self.record.node && node.ready == Some(true));
+        let request = NodeRequest {
+            named: &run.named,
+            aside_dir: self.context.options.aside_dir.as_deref(),
+            ..nodes::request(&self.context, observation, located)
+        };
+        let Some(node) = nodes::reach(&self.context, &request, may_use_pod && is_ready).await?
+        else {
+            return Ok(());
+        };
+        let view = node.manager.observe().await?;
+        let is_absent = view.runtime == RuntimeState::Absent
+            && view.kept.is_none()
+            && view.obstacles.is_empty();
+        if is_absent || (is_optional && !view.obstacles.is_empty()) {
+            return Ok(());
+        }
+        let mut options = self.context.options.clone();
+        options.remember_node(&request);
+        target::complete(&mut self.state.target, &view.settings);
+        self.context.run_mut().place = node.manager.place();
+        (self.context.options, self.context.node) = (options, Some(node.manager));
+        (self.state.node, self.machine) = (view, Machine::Reached);
+        Ok(())
+    }
+}
+
+/// `--destroyed` guards against a typing mistake, so it must name the same member.
+fn check_destroyed(
+    observation: &Observation,
+    located: &Located,
+    name: &str,
+    destroyed: &[String],
+) -> Result<(), ShownError> {
+    let is_same = |other: &String| {
+        *other == name
+            || *other == located.target.name
+            || target::find(observation, other, false)
+                .is_ok_and(|found| found.target == located.target)
+    };
+    match destroyed.iter().find(|other| !is_same(other)) {
+        Some(other) => Err(ShownError::usage(format!(
+            "`--destroyed` names \"{other}\", but the member to remove is \"{name}\""
+        ))
+        .hinted("remove one member at a time, and give its name twice")),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_the_first_format_is_read() {
+        let record: Record =
+            serde_json::from_str(include_str!("../../testdata/removal.json")).unwrap();
+        assert_eq!(
+            (record.target.name.as_str(), record.stops_member),
+            ("etcd-n3", false)
+        );
+    }
+}

@@ -1,0 +1,291 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a removal, and its state between them.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::retry::Retry;
+use diagnosis::blockers::{Candidate, Machine};
+use diagnosis::model::{ApiServer, MemberId, Refusal, RefusalId};
+use engine::journal::Outcome;
+use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
+use node::view::NodeView;
+use node::{MemberDefinition, NewStart};
+
+use super::open::Record;
+use super::report::find_api_servers;
+use crate::replace::refusals;
+use crate::replace::state::{ReplacementState, UnfinishedRun};
+use crate::steps::{
+    Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
+    disarm_stale_alarms,
+};
+
+/// The remaining members may need an election after the removal.
+const VERIFY_SECONDS: u32 = 30;
+
+pub struct Removal {
+    pub(super) context: Context,
+    /// Its view of the node is empty unless the node was reached.
+    pub(super) state: ReplacementState,
+    pub(super) record: Record,
+    pub(super) machine: Machine,
+    /// False if the member's vote is needed for its own removal, as in a cluster of two.
+    pub(super) stops_first: bool,
+    pub(super) definition: Option<MemberDefinition>,
+    /// When this process began, for the name of its snapshot.
+    pub(super) opened: String,
+    /// `None` if no API server's flags could be read.
+    pub(super) api_servers: Option<Vec<ApiServer>>,
+}
+
+#[async_trait(?Send)]
+impl Operation for Removal {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        self.describe_plan()
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        let (run, node) = (self.context.run(), self.context.node.clone());
+        if run.old_id.is_none() && node.is_none() && run.begun_at.is_none() {
+            return Vec::new();
+        }
+        let mut steps: Steps<Self> = vec![
+            Box::new(Observe {
+                effect: "Check every member. This changes nothing.".to_owned(),
+            }),
+            Box::new(Lock {
+                data_dir: node.as_ref().map(|_| self.state.node.data.data_dir.clone()),
+            }),
+            Box::new(MoveLeader {
+                from: self.removals().pop(),
+            }),
+            Box::new(Snapshot {
+                stamp: self.opened.clone(),
+            }),
+        ];
+        if let Some(node) = node {
+            let stop = Stop { node: node.clone() };
+            steps.push(Box::new(Save { node: node.clone() }));
+            let after = self.stops_first.then(|| stop.clone());
+            let mut pair: Steps<Self> = vec![Box::new(stop), Box::new(RemoveMembers { after })];
+            if !self.stops_first {
+                pair.reverse();
+            }
+            steps.extend(pair);
+            steps.push(Box::new(SetAside {
+                node,
+                stamp: run.stamp,
+            }));
+        } else {
+            steps.push(Box::new(RemoveMembers { after: None }));
+        }
+        steps.push(Box::new(Verify));
+        steps
+    }
+
+    fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
+        if !self.context.has_begun() {
+            self.context
+                .journal()?
+                .keep_json(Record::FILE, &self.record)?;
+        }
+        Ok(())
+    }
+
+    fn can_roll_back(&self) -> bool {
+        self.rollback_refusal().is_none()
+    }
+
+    fn rollback_refusal(&self) -> Option<Refusal> {
+        let run = self.context.run();
+        // A list that no quorum confirmed may be older than the removal.
+        let is_confirmed =
+            self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
+        let is_listed = run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
+        let sentence = "the member may already be removed, and etcd never accepts its id again";
+        let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
+        (!is_listed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
+    }
+
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        self.context.lock_for_rollback().await?;
+        self.observe_again(false).await?;
+        self.rollback_refusal().map_or(Ok(()), engine::refuse)?;
+        if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
+            self.context.check_lock_not_lost().await?;
+            node.restore(definition).await?;
+        } else if self.record.stops_member && self.machine == Machine::Unreachable {
+            return engine::refuse(self.node_is_unreachable());
+        }
+        let sentence = format!(
+            "rolled back: \"{}\" is as it was before",
+            self.context.run().member
+        );
+        Ok((Outcome::RolledBack, sentence))
+    }
+
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        let has_changed =
+            self.context.is_locked() || self.definition.is_some() || self.state.node.lock.is_some();
+        if has_changed && self.can_roll_back() {
+            self.roll_back().await?;
+        }
+        Ok(self.can_roll_back().then_some(Outcome::Refused))
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        Ok(self.describe_result())
+    }
+}
+
+#[async_trait(?Send)]
+impl OnCluster for Removal {
+    fn candidate(&self) -> Candidate<'_> {
+        match self.machine {
+            Machine::Reached => self.state.candidate(&self.context.options),
+            _ => self.state.listing(),
+        }
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        let (candidate, options) = (self.candidate(), &self.context.options);
+        let mut found = match self.runs_successor() {
+            true => Vec::new(),
+            false => candidate.removal_blockers(self.machine),
+        };
+        if self.record.stops_member && self.machine == Machine::Unreachable {
+            found = vec![self.node_is_unreachable()];
+        }
+        if self.state.node.joins_itself && !self.stops_first {
+            let sentence = "this server would add itself again, and the cluster needs its vote until it is removed";
+            let remedy =
+                "Delete its Kubernetes Node instead, and then stop and disable its service.";
+            found.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
+        }
+        refusals::before_stop(
+            &self.state,
+            options,
+            found,
+            self.machine == Machine::Reached,
+        )
+    }
+
+    async fn observe(&mut self, _: bool) -> Result<(), Failure> {
+        self.state.observation = self.context.observe(false).await?;
+        if let Some(node) = &self.context.node {
+            self.state.node = node.observe().await?;
+        }
+        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        Ok(())
+    }
+}
+
+impl OnMember for Removal {
+    fn view(&self) -> &NodeView {
+        &self.state.node
+    }
+
+    /// Only the entry that the user confirmed, even if another has taken its name or address since.
+    fn removals(&self) -> Vec<MemberId> {
+        let view = self.state.view();
+        Vec::from_iter(
+            self.context
+                .run()
+                .old_id
+                .filter(|id| view.member(*id).is_some()),
+        )
+    }
+
+    fn definition(&self) -> Option<&MemberDefinition> {
+        self.definition.as_ref()
+    }
+
+    fn set_definition(&mut self, definition: MemberDefinition) {
+        self.definition = Some(definition);
+    }
+
+    fn new_start(&self) -> NewStart {
+        self.state.new_start(&self.context.options)
+    }
+
+    fn runs_successor(&self) -> bool {
+        let old_id = self.context.run().old_id;
+        self.removals().is_empty()
+            && self
+                .state
+                .entry()
+                .is_some_and(|entry| Some(entry.id) != old_id)
+    }
+
+    fn has_successor_data(&self) -> bool {
+        self.runs_successor()
+    }
+}
+
+impl Removal {
+    fn node_is_unreachable(&self) -> Refusal {
+        let name = base::shell::quote(&self.context.run().member);
+        Refusal::new(
+            RefusalId::NodeUnreachable,
+            format!("this run has begun to stop {name}, but its node is now unreachable"),
+            format!(
+                "Bring the node back. If its machine is permanently gone, add `--destroyed {name}`."
+            ),
+        )
+    }
+}
+
+struct Verify;
+
+#[async_trait(?Send)]
+impl Step<Removal> for Verify {
+    fn id(&self) -> StepId {
+        StepId::Verify
+    }
+
+    fn is_done(&self, _: &Removal) -> bool {
+        false
+    }
+
+    fn describe(&self, removal: &Removal) -> StepText {
+        let effect = "Check that no healthy member lists it any more, disarm its alarms and release the locks.";
+        StepText::new(
+            effect,
+            ["member list", "alarm list"].map(|words| removal.state.etcdctl(words)),
+        )
+    }
+
+    async fn run(&self, removal: &mut Removal) -> Result<(), Failure> {
+        let (old_id, mut retry) = (
+            removal.context.run().old_id,
+            Retry::for_seconds(VERIFY_SECONDS),
+        );
+        loop {
+            removal.observe(false).await?;
+            let has_disarmed = disarm_stale_alarms(removal).await?;
+            let error = match removal.context.current_list().await {
+                Ok(list) if list.iter().any(|entry| Some(entry.id) == old_id) => {
+                    ShownError::failed("the member is still listed")
+                }
+                Ok(_) if has_disarmed => ShownError::failed("the member's alarm is still active"),
+                Ok(_) => break,
+                Err(error) => error,
+            };
+            if !retry.again() {
+                return Err(error.into());
+            }
+            removal.context.pause().await?;
+        }
+        removal.api_servers = find_api_servers(&removal.context, &removal.state.observation).await;
+        Ok(())
+    }
+}
