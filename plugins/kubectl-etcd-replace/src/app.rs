@@ -10,11 +10,10 @@ use cli::output::{Printer, PrinterArgs};
 use crate::commands::{self, Command as Subcommand};
 use crate::{completion, exit};
 
-/// Replace a broken etcd member without risking data or quorum
+/// Repair an etcd cluster without risking data or quorum
 ///
-/// Shows a plan and asks for confirmation. It then takes a verified snapshot, stops and removes the
-/// broken member, sets its data aside, adds it back, and waits until it has caught up. An interrupted
-/// replacement can be resumed at any step.
+/// Each command that changes the cluster shows a plan and asks for confirmation. It saves a verified
+/// snapshot first, keeps the old data, and can be resumed at any step.
 #[derive(Parser)]
 #[command(
     name = "kubectl-etcd_replace",
@@ -41,13 +40,13 @@ Examples:
   kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
   # Replace the member
   kubectl etcd-replace node node-1 --ssh ubuntu@{address}
-  # Resume an interrupted replacement
+  # Resume an interrupted run
   kubectl etcd-replace resume
   # Practice on a disposable cluster
   kubectl etcd-replace rehearse
 
 Exit codes:
-  0 replaced and verified, 1 failed (resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
+  0 done and verified, 1 failed (resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
 
 /// The command tree, as kubectl's plugin.
 pub fn command() -> Command {

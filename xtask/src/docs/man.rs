@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::ShownError;
-use clap::Command;
+use clap::{Arg, Command};
 use clap_mangen::Man;
 
 use super::page::Page;
 
 /// Subcommands that a page of their own tells nothing about.
 const WITHOUT_PAGE: [&str; 2] = ["help", "completion"];
+
+/// The only page that lists the access flags, which all commands share.
+const ACCESS_PAGE: &str = "kubectl-etcd-health";
 
 /// A manual page for every command and subcommand.
 pub fn pages() -> Result<Vec<Page>, ShownError> {
@@ -35,13 +38,31 @@ fn add(name: &str, command: Command, pages: &mut Vec<Page>) -> std::io::Result<(
     }
     // The title of the page is its name for `man`; the usage line keeps the words to type.
     let usage = command.get_bin_name().unwrap_or(name).to_owned();
-    let named = command
+    let mut named = command
         .name(name.to_owned())
         .display_name(name)
         .bin_name(usage);
+    let is_access = |flag: &Arg| {
+        flag.get_help_heading()
+            .is_some_and(|h| h.to_lowercase().ends_with("access"))
+    };
+    let refers =
+        name != ACCESS_PAGE && name.starts_with("kubectl") && named.get_arguments().any(is_access);
+    if refers {
+        named = named.mut_args(|flag| {
+            if is_access(&flag) {
+                flag.hide(true)
+            } else {
+                flag
+            }
+        });
+    }
     let mut text = Vec::new();
     Man::new(named).source("kubectl-etcd").render(&mut text)?;
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let mut text = String::from_utf8_lossy(&text).into_owned();
+    if refers {
+        text += &format!(".SH \"SEE ALSO\"\n{ACCESS_PAGE}(1) describes the access flags.\n");
+    }
     pages.push(Page::new("docs/man", &format!("{name}.1"), text));
     Ok(())
 }

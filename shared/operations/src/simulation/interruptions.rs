@@ -198,7 +198,7 @@ fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
             if let Some(Err(failure)) = &result {
                 assert!(matches!(failure, Failure::Stopped), "{failure:?}");
             }
-            run.step.inspect(|step| drop(untested.take(step)));
+            untested.retain(|step| Some(*step) != run.step);
             if run.is_unfinished() {
                 match trial.proceed(how) {
                     // It is too late for a rollback, so the run must be able to finish.

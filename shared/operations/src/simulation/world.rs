@@ -8,24 +8,25 @@ use diagnosis::model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
 use node::RunRecord;
 use node::view::{LockHolder, WalIdentity};
 
-pub const SNAPSHOT: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../tests/fixtures/db/etcd-3.5.1-snapshot.db"
-);
+pub const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/three-members.db");
 pub const DATA_DIR: &str = "/data";
 pub const MEMBER_DIR: &str = "/data/member";
 pub const SEGMENT: &str = "wal/0000000000000000-0000000000000000.wal";
 pub const CLIENT_PORT: u16 = 41489;
 pub const RESTORED_CLUSTER: ClusterId = ClusterId(0xc2);
-/// The first member has the id and the peer URL of the member in [`SNAPSHOT`].
-const FIRST_ID: u64 = 0xdf37_cc6f_265c_e220;
+/// The members of [`SNAPSHOT`], which also have the same peer URLs.
+const IDS: [u64; 3] = [
+    0xdf37_cc6f_265c_e220,
+    0x0153_5b2c_ef3d_7701,
+    0xcc7c_1134_761e_3b40,
+];
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct World {
     pub cluster: ClusterId,
     pub entries: Vec<ListedMember>,
     pub leader: MemberId,
-    pub next_id: u64,
+    pub added: usize,
     pub lock: Option<Vec<u8>>,
     pub alarms: Vec<Alarm>,
     pub nodes: Vec<Node>,
@@ -153,8 +154,7 @@ impl World {
     pub fn new(size: usize) -> Self {
         let mut world = Self {
             cluster: ClusterId(0xc1),
-            leader: MemberId(FIRST_ID + 1),
-            next_id: FIRST_ID,
+            leader: MemberId(IDS[1]),
             ..Self::default()
         };
         for number in 1..=size {
@@ -171,8 +171,8 @@ impl World {
     }
 
     pub fn add(&mut self, peer_urls: Vec<String>, is_learner: bool) {
-        let id = MemberId(self.next_id);
-        self.next_id += 1;
+        let id = MemberId(IDS.get(self.added).copied().unwrap_or(self.added as u64));
+        self.added += 1;
         self.entries.push(ListedMember {
             id,
             peer_urls,
