@@ -6,11 +6,12 @@ metadata:
 spec:
   version: {{version}}
 {{homepage}}
-  shortDescription: Replace a broken etcd member safely
+  shortDescription: Repair an etcd cluster safely
   description: |
-    Replaces one broken etcd member. It shows the plan, refuses anything that
-    could lose data or quorum, takes a verified snapshot, keeps the old data
-    and verifies the new member. An interrupted run can be resumed.
+    Replaces or removes an etcd member, recovers a lost quorum, or clears a
+    full database. It shows the plan, refuses anything that could lose data or
+    quorum, takes a verified snapshot and keeps the old data. An interrupted
+    run can be resumed.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl etcd-replace completion install

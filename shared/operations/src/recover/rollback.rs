@@ -7,7 +7,7 @@ use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
 use engine::Failure;
 use engine::stamp;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::Recovery;
 use super::files::read_history;
@@ -158,7 +158,9 @@ impl Recovery {
             if self.has_new_data(node) {
                 // It is kept, because somebody may have started it by hand and written to it.
                 node.manager.stop().await?;
-                node.manager.set_aside(&stamp(Timestamp::now())).await?;
+                // The name must differ from that of the old data, even within the run's first second.
+                let later = Timestamp::now() + SignedDuration::from_secs(1);
+                node.manager.set_aside(&stamp(later)).await?;
             }
             if let Some(saved) = self.saved(self.record.first)? {
                 node.manager.undo_start(&saved, &self.record.stamp).await?;
