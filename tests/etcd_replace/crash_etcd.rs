@@ -3,7 +3,8 @@
 //! kill -9 around the calls that change something in etcd: before etcd gets it, and after etcd did
 //! it and before its answer. And an answer that is lost while the tool lives on.
 //!
-//! CI takes the removal, the addition and the lock; `ETCD_REPLACE_CRASHES=all` takes every call.
+//! The simulation in `operations` covers every call, so CI takes only two on real etcd.
+//! `ETCD_REPLACE_CRASHES=all` takes every call.
 
 use lab::Killer;
 
@@ -53,18 +54,12 @@ fn some_calls(when: When, few: &[(&'static str, bool)]) {
 
 #[test]
 fn killed_before_a_call_to_etcd() {
-    some_calls(
-        When::Before,
-        &[("MemberRemove", true), ("MemberAdd", false)],
-    );
+    some_calls(When::Before, &[("MemberRemove", true)]);
 }
 
 #[test]
 fn killed_after_a_call_to_etcd_and_before_its_answer() {
-    some_calls(
-        When::After,
-        &[("Txn", true), ("MemberRemove", false), ("MemberAdd", false)],
-    );
+    some_calls(When::After, &[("MemberAdd", false)]);
 }
 
 /// etcd removed the member, and its answer never comes: what counts is the list.

@@ -3,18 +3,14 @@
 //! kill -9 after the answer to a call and before the journal has it lastingly: at the sync of each
 //! of its lines. What a machine that lost its power would not have on its disk is taken away, too.
 //!
-//! CI takes three lines; `ETCD_REPLACE_CRASHES=all` takes every one (`cargo xtask soak`).
+//! CI takes one line; `ETCD_REPLACE_CRASHES=all` takes every one (`cargo xtask soak`).
 
 use std::process::{Command, Stdio};
 
 use crate::crash::{Came, Scene, TARGET, all_are_asked_for, every_point};
 
 /// Lines that CI takes: number, from 0, what is in it, and whether to roll back after it.
-const FEW: &[(usize, &str, bool)] = &[
-    (9, "\"event\":\"saved\"", true),
-    (14, "\"event\":\"done\",\"step\":\"remove\"", false),
-    (19, "\"event\":\"added\"", false),
-];
+const FEW: &[(usize, &str, bool)] = &[(14, "\"event\":\"done\",\"step\":\"remove\"", false)];
 
 /// Kills the tool at the sync of journal line `line` (from 0), and takes the line away.
 fn killed_at_sync(line: usize, mark: &str, prefers_rollback: bool) -> Came {

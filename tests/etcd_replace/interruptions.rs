@@ -28,38 +28,25 @@ fn killed_at(mark: &str, node: usize) {
 }
 
 #[test]
-fn killed_while_it_takes_the_snapshot() {
-    killed_at("\"step\":\"snapshot\"", 1);
-}
-
-#[test]
-fn killed_while_it_stops_the_member() {
-    killed_at("\"step\":\"stop\"", 1);
-}
-
-#[test]
-fn killed_while_it_removes_the_member() {
-    killed_at("\"step\":\"remove\"", 1);
-}
-
-#[test]
-fn killed_while_it_sets_the_data_aside() {
-    killed_at("\"step\":\"set-aside\"", 1);
-}
-
-#[test]
-fn killed_while_it_adds_the_member() {
-    killed_at("\"step\":\"add\"", 1);
+fn a_bare_resume_remembers_the_override_and_the_choice_of_a_voter() {
+    let stand = Stand::new();
+    let words = [
+        "node",
+        &stand.name(1),
+        "--yes",
+        "--even-if-healthy",
+        "--no-learner",
+    ];
+    stand.run_until(&words, "\"step\":\"snapshot\"").kill();
+    let output = stand.plain(&["resume"]);
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert!(stand.journal().contains("\"learner\":false"));
+    stand.assert_whole();
 }
 
 #[test]
 fn killed_while_it_makes_the_container() {
     killed_at("\"step\":\"recreate\"", 1);
-}
-
-#[test]
-fn killed_while_it_waits() {
-    killed_at("\"step\":\"wait\"", 1);
 }
 
 #[test]

@@ -30,6 +30,12 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("INSPECT_RUN_CASES", "300")],
     },
     Entry {
+        name: "simulation",
+        what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
+        cargo: &["test", "--package=operations", "--lib", "simulation"],
+        env: &[("SIMULATION_POINTS", "all")],
+    },
+    Entry {
         name: "replace-crashes",
         what: "a replacement killed before and after every call to the engine and to etcd and at every line of its journal, then resumed or rolled back",
         cargo: &[

@@ -177,7 +177,13 @@ impl Trial {
     }
 }
 
-fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
+/// Tries every `stride`th point, or every point with `SIMULATION_POINTS=all`.
+fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
+    let stride = if std::env::var_os("SIMULATION_POINTS").is_some() {
+        1
+    } else {
+        stride
+    };
     for (kind, incident) in Kind::ALL
         .into_iter()
         .flat_map(|kind| incidents(kind).into_iter().map(move |it| (kind, it)))
@@ -187,7 +193,7 @@ fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
         whole.assert_finished();
         let mut untested: BTreeSet<StepId> =
             whole.run().done.iter().map(|(step, _)| *step).collect();
-        for point in 0.. {
+        for point in (0..).step_by(stride) {
             let trial = Trial::new(kind, &incident);
             let result = trial.start(Some((interruption, point)));
             let run = trial.run();
@@ -216,7 +222,7 @@ fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
         // Directly after the plan, this step makes no request. Every resumed run repeats it.
         untested.remove(&StepId::Observe);
         assert!(
-            interruption == Interruption::CtrlC || untested.is_empty(),
+            stride > 1 || interruption == Interruption::CtrlC || untested.is_empty(),
             "{kind:?}: {untested:?}"
         );
     }
@@ -224,15 +230,15 @@ fn interrupt_everywhere(interruption: Interruption, how: Continuation) {
 
 #[test]
 fn every_operation_is_resumed_after_a_kill_at_any_point() {
-    interrupt_everywhere(Interruption::Kill, Continuation::Resume);
+    interrupt(Interruption::Kill, Continuation::Resume, 1);
 }
 
 #[test]
-fn every_operation_is_rolled_back_or_finished_after_a_kill_at_any_point() {
-    interrupt_everywhere(Interruption::Kill, ROLL_BACK);
+fn every_operation_is_rolled_back_or_finished_after_a_kill() {
+    interrupt(Interruption::Kill, ROLL_BACK, 3);
 }
 
 #[test]
 fn every_operation_stops_cleanly_at_ctrl_c_and_is_resumed() {
-    interrupt_everywhere(Interruption::CtrlC, Continuation::Resume);
+    interrupt(Interruption::CtrlC, Continuation::Resume, 5);
 }
