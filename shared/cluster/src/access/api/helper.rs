@@ -110,7 +110,7 @@ pub async fn open(
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
-    let program = program_for(found, &node.name)?;
+    let program = program_for(settings, found.architectures.get(&node.name))?;
     let mut spec = HelperPodSpec {
         namespace: NAMESPACE.to_owned(),
         config_map: name.clone(),
@@ -126,11 +126,11 @@ pub async fn open(
         sees_processes: false,
         deadline_seconds: Some(LIFE_SECONDS),
     };
-    let helper = match HelperPod::start(target, &spec, program).await {
+    let helper = match HelperPod::start(target, &spec, &program).await {
         // Where the pod's own paths are not the node's: connections can be made all the same.
         Err(HelperPodError::NoFolder { .. }) => {
             spec.folders.clear();
-            HelperPod::start(target, &spec, program).await?
+            HelperPod::start(target, &spec, &program).await?
         }
         started => started?,
     };
@@ -178,18 +178,12 @@ fn chosen_node<'a>(nodes: &'a [NodeObservation], etcd: &Discovered) -> Option<&'
     ready().find(has_living_pod).or_else(|| ready().next())
 }
 
-fn program_for(found: &KubernetesFound, node: &str) -> Result<&'static [u8], ShownError> {
-    let architecture = found
-        .architectures
-        .get(node)
-        .map_or("amd64", String::as_str);
-    node_helper::Architecture::from_name(architecture)
-        .and_then(node_helper::binary)
-        .ok_or_else(|| {
-            ShownError::failed(format!(
-                "no helper binary for nodes of architecture \"{architecture}\" is built in"
-            ))
-        })
+fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
+    let architecture = architecture.map_or("amd64", String::as_str);
+    settings
+        .helper
+        .program(architecture)
+        .map_err(ShownError::failed)
 }
 
 async fn material(
@@ -228,4 +222,22 @@ async fn material(
         }),
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pod_runs_the_binary_that_the_user_named() {
+        let mut settings = Settings::merge(&Default::default(), &Default::default(), None).unwrap();
+        let architecture = "s390x".to_owned();
+        assert!(program_for(&settings, Some(&architecture)).is_err());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "custom").unwrap();
+        settings.helper.file = Some(file.path().to_owned());
+        for architecture in [Some(&architecture), None] {
+            assert_eq!(program_for(&settings, architecture).unwrap(), b"custom");
+        }
+    }
 }
