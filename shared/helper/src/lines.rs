@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::io::{self, ErrorKind};
+
 use serde::Deserialize;
 
 /// What a path is.
@@ -336,10 +338,17 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
 }
 
 /// The error for a node's error number, which means something else on macOS and Windows.
-pub fn linux_error(errno: i32) -> std::io::Error {
-    use std::io::{Error, ErrorKind};
-    Error::from(match errno {
-        _ if cfg!(target_os = "linux") => return Error::from_raw_os_error(errno),
+#[allow(clippy::disallowed_methods)]
+pub fn linux_error(errno: i32) -> io::Error {
+    if cfg!(target_os = "linux") {
+        io::Error::from_raw_os_error(errno)
+    } else {
+        portable_error(errno)
+    }
+}
+
+fn portable_error(errno: i32) -> io::Error {
+    io::Error::from(match errno {
         1 | 13 => ErrorKind::PermissionDenied,
         2 => ErrorKind::NotFound,
         17 => ErrorKind::AlreadyExists,
@@ -348,6 +357,20 @@ pub fn linux_error(errno: i32) -> std::io::Error {
         101 => ErrorKind::NetworkUnreachable,
         111 => ErrorKind::ConnectionRefused,
         113 => ErrorKind::HostUnreachable,
-        _ => return Error::other(format!("Linux error {errno}")),
+        _ => return io::Error::other(format!("Linux error {errno}")),
     })
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_systems_read_error_numbers_as_linux_does() {
+        for errno in [1, 2, 13, 17, 28, 30, 101, 111, 113] {
+            assert_eq!(portable_error(errno).kind(), linux_error(errno).kind());
+        }
+        assert_eq!(portable_error(117).to_string(), "Linux error 117");
+    }
 }

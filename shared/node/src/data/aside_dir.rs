@@ -97,7 +97,7 @@ impl AsideDir {
             Outcome::Failed { tried, errno, .. } => Some((
                 format!(
                     "cannot hold the data, because {tried} fails: {}",
-                    std::io::Error::from_raw_os_error(*errno)
+                    node_helper::linux_error(*errno)
                 ),
                 "name a directory in which root can create files and change their owner (NFS needs `no_root_squash`)",
             )),

@@ -246,7 +246,7 @@ pub fn mount_point(place: &str, path: &str) -> Obstacle {
 }
 
 fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
-    let why = std::io::Error::from_raw_os_error(errno);
+    let why = node_helper::linux_error(errno);
     let (refusal, sentence) = if command == "probe" {
         (
             RefusalId::DataNotWritable,

@@ -59,7 +59,7 @@ impl StreamFactory for HelperStreams {
                 process,
             })),
             Some(Outcome::Failed { errno, .. }) => {
-                let error = io::Error::from_raw_os_error(*errno);
+                let error = node_helper::linux_error(*errno);
                 Err(EtcdError::from_io(&name, &error))
             }
             _ => Err(no_route(format!(
