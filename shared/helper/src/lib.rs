@@ -12,5 +12,5 @@ mod source;
 
 pub use embedded::{Architecture, binary};
 pub use lines::{Kind, NotALine, Outcome, Stat, linux_error, parse, read_content};
-pub use requests::{answer, arguments, request};
+pub use requests::arguments;
 pub use source::HelperSource;

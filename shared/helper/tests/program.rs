@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use node_helper::{Architecture, Kind, Outcome, answer, binary, parse, read_content, request};
+use node_helper::{Architecture, Kind, Outcome, arguments, binary, frames, parse, read_content};
 
 struct Place {
     folder: tempfile::TempDir,
@@ -119,78 +119,42 @@ fn bytes_are_received_without_waiting_for_the_end_of_the_stream() {
     assert_eq!(short.status.code(), Some(1));
 }
 
-/// A program that runs with `serve`, and what it is asked.
-struct Served {
-    child: std::process::Child,
-}
-
-impl Served {
-    fn new(place: &Place) -> Self {
-        let child = Command::new(place.program)
-            .arg("serve")
-            .env("ETCD_NAME", "leaks")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        Self { child }
-    }
-
-    fn ask(&mut self, words: &[&str], content: &[u8]) -> (i32, String) {
-        use std::io::Read as _;
-        let bytes = request(words, content).unwrap();
-        self.child
-            .stdin
-            .as_mut()
-            .unwrap()
-            .write_all(&bytes)
-            .unwrap();
-        let mut said = Vec::new();
-        loop {
-            let mut piece = [0; 4096];
-            let read = self
-                .child
-                .stdout
-                .as_mut()
-                .unwrap()
-                .read(&mut piece)
-                .unwrap();
-            assert_ne!(read, 0, "it ended: {}", String::from_utf8_lossy(&said));
-            said.extend(&piece[..read]);
-            if let Some((text, code)) = answer(&said) {
-                return (code, String::from_utf8(text.to_vec()).unwrap());
-            }
-        }
-    }
+#[test]
+fn a_request_runs_to_its_end_after_the_connection_is_lost() {
+    let place = Place::new();
+    let wait_for = |name: &str| {
+        let exists = |_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            Path::new(&place.path(name)).exists()
+        };
+        assert!((0..6000).any(exists), "{name}");
+    };
+    let mut agent = Command::new(place.program)
+        .args(["agent", "--requests"])
+        .current_dir(&place.folder)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    // `read` returns when the agent has closed the socket.
+    let script = ": >started; read line; echo output; : >finished";
+    let words = arguments(&["exec", "/bin/sh", "-c", script]).unwrap();
+    let frame = [&frames::header(frames::START, 0, words.len())[..], &words].concat();
+    agent.stdin.as_mut().unwrap().write_all(&frame).unwrap();
+    wait_for("started");
+    drop(agent.stdin.take());
+    assert!(agent.wait().unwrap().success());
+    wait_for("finished");
 }
 
 #[test]
-fn one_that_serves_answers_request_after_request_until_its_stdin_ends() {
-    let place = Place::new();
-    let data = member(&place);
-    let mut served = Served::new(&place);
-    let (code, text) = served.ask(&["stat", &data, "--", "tree", &data], b"");
-    assert_eq!(code, 0);
+fn an_executed_binary_does_not_inherit_the_environment() {
+    let mut helper = Command::new(program());
+    helper.args(["exec", "/usr/bin/env"]).env("ETCD_NAME", "n1");
     assert_eq!(
-        parse(&text).unwrap(),
-        place.run(&["stat", &data, "--", "tree", &data]).1
+        helper.output().unwrap().stdout,
+        b"ETCD_UNSUPPORTED_ARCH=arm64\n"
     );
-    // What fails ends its own request only.
-    let missing = place.path("missing");
-    assert_eq!(served.ask(&["rename", &missing, &data], b"").0, 1);
-    assert_eq!(served.ask(&["nonsense"], b"").0, 2);
-    // Content is taken out of the stream, and the next request begins behind it.
-    let (file, content) = (place.path("content"), [b'x'; 100_000]);
-    let length = content.len().to_string();
-    assert_eq!(served.ask(&["receive", &file, &length], &content).0, 0);
-    assert_eq!(fs::read(&file).unwrap(), content);
-    // It can become another program and is still there afterwards.
-    let (code, text) = served.ask(&["exec", "/usr/bin/env"], b"");
-    assert_eq!(code, 0);
-    assert!(!text.contains("leaks"), "{text}");
-    assert_eq!(served.ask(&["stat", &data], b"").0, 0);
-    drop(served.child.stdin.take());
-    assert!(served.child.wait().unwrap().success());
 }
 
 #[test]

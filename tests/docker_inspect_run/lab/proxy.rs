@@ -92,9 +92,10 @@ fn carry(
         });
         let mut bytes = [0; 65536];
         while let Ok(count @ 1..) = client.read(&mut bytes) {
-            // The last is how a request to the helper program begins (`node_helper::request`).
-            let marks: [&[u8]; 3] = [b"POST ", b"DELETE ", b"run "];
-            let changes = marks.iter().any(|mark| bytes.starts_with(mark));
+            // A request to the node helper is a start frame whose first command is `buffer`.
+            let is_request = bytes[0] == b'S' && bytes[6..].starts_with(b"buffer\0");
+            let changes =
+                is_request || bytes.starts_with(b"POST ") || bytes.starts_with(b"DELETE ");
             if changes && calls.fetch_add(1, Ordering::SeqCst) == at {
                 match when {
                     When::Before if !act() => break,

@@ -19,7 +19,7 @@ pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata,
 pub use local::LocalMachine;
 use node_helper::HelperSource;
 use node_helper::frames::GREETING;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
 
 /// This machine, if it runs Linux and can therefore be an etcd node.
 pub(crate) fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
@@ -35,15 +35,16 @@ pub(crate) fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
 /// The machine behind the standard streams of a node helper that was started as `agent`.
 pub async fn over_agent(
     name: String,
-    mut stdout: impl AsyncRead + Send + Unpin + 'static,
+    stdout: impl AsyncRead + Send + Unpin + 'static,
     stdin: impl AsyncWrite + Send + Unpin + 'static,
 ) -> std::io::Result<Arc<dyn Machine>> {
-    let mut greeting = [0; GREETING.len()];
-    stdout.read_exact(&mut greeting).await?;
-    if greeting != GREETING.as_bytes() {
-        return Err(std::io::Error::other(
-            "the node helper is of another version",
-        ));
+    let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
+    (&mut stdout).take(500).read_until(b'\n', &mut line).await?;
+    if line != GREETING.as_bytes() {
+        return Err(std::io::Error::other(format!(
+            "the node helper could not run, or is from another release; it printed {:?}",
+            String::from_utf8_lossy(&line).trim()
+        )));
     }
     Ok(Arc::new(remote::RemoteMachine {
         name,

@@ -29,7 +29,6 @@ mod typed;
 
 pub use api_version::ApiVersion;
 pub use archive::PathStat;
-pub use attach::Attached;
 pub use connect::TunnelStream;
 pub use containers::ListFilter;
 pub use context_names::context_names;

@@ -10,6 +10,8 @@
 pub const GREETING: &str = "kubectl-etcd:agent=1\n";
 /// The number of processes that can run at once.
 pub const CHANNELS: usize = 128;
+/// The number of arguments that one process can have.
+pub const MAX_ARGUMENTS: usize = 256;
 /// The largest payload.
 pub const MAX_PAYLOAD: usize = 64 << 10;
 /// The unacknowledged input allowed per channel, in bytes.

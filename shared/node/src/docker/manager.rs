@@ -122,12 +122,12 @@ impl MemberManager for DockerNode {
         self.forget();
         // What was mounted or moved on the node since the first look is seen from here on: the folders
         // are mounted anew, while the stop takes its time.
-        self.sessions.close().await;
+        self.connections.close_all();
         let runner = self.runner(&template).await?;
         let ready = async {
             if let Some(runner) = &runner {
                 // What fails here fails again, and is told, when the first thing is asked.
-                let _ = runner.get_ready().await;
+                let _ = runner.prepare().await;
             }
         };
         let (stopped, ()) = futures_util::join!(self.stop_container(&template), ready);

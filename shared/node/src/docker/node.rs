@@ -12,7 +12,8 @@ use super::containers::{self, Containers};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
 use crate::data::{self, AsideDir, Places, Seen};
-use crate::transport::docker::{DockerRunner, Sessions};
+use crate::transport::Connections;
+use crate::transport::docker::{DockerRunner, HelperContainer};
 use crate::{NewStart, NodeError, NodeRequest, settings_text};
 
 /// One member in a container of one engine.
@@ -24,8 +25,7 @@ pub struct DockerNode {
     helper: HelperSource,
     /// The folder of `--aside-dir`.
     aside_dir: Option<String>,
-    /// The helper containers that are at hand.
-    pub(super) sessions: Sessions,
+    pub(super) connections: Connections<HelperContainer>,
     pub(super) cache: RefCell<Cache>,
 }
 
@@ -53,7 +53,7 @@ impl DockerNode {
             run: request.run.to_owned(),
             helper: request.settings.helper.clone(),
             aside_dir: request.aside_dir.map(str::to_owned),
-            sessions: Sessions::default(),
+            connections: Connections::new(),
             cache: RefCell::default(),
         }
     }
@@ -167,7 +167,7 @@ impl DockerNode {
             .find_map(|pair| pair.strip_prefix("PATH="));
         DockerRunner {
             engine: &self.engine,
-            sessions: &self.sessions,
+            connections: &self.connections,
             place: self.name(),
             container: &self.container,
             image: inspect["Image"].as_str().unwrap_or_default().to_owned(),

@@ -12,9 +12,14 @@ use super::runner::HelperRunner;
 use crate::NodeError;
 
 /// Most commands take milliseconds, but walking a large directory on a slow disk does not.
-const DEADLINE: Duration = Duration::from_secs(120);
+pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 
-/// Runs the helper directly on a machine: this one, or one reached over ssh.
+/// In a helper container or pod, a lost connection must not interrupt a request. Moving a manifest
+/// between two mounts, for example, takes several commands.
+pub(super) const REQUEST_AGENT: [&str; 2] = ["agent", "--requests"];
+
+/// Runs the helper directly on a machine.
+#[derive(Clone)]
 pub struct MachineRunner {
     /// What and where, for messages.
     pub place: String,
@@ -37,6 +42,23 @@ impl MachineRunner {
         result
             .map_err(|_| self.unexpected("the node helper timed out"))?
             .map_err(|error| self.unexpected(error))
+    }
+
+    /// The output of `program --version` in a helper container whose `PATH` is `path`. It is empty if
+    /// the image has no such program.
+    pub(super) async fn version_in_image(
+        &self,
+        program: &str,
+        path: &str,
+    ) -> Result<String, NodeError> {
+        for candidate in candidates(program, path) {
+            let words = ["exec", &candidate, "--version"];
+            let output = self.call(self.machine.run_helper(&words, &[])).await?;
+            if output.code == Some(0) {
+                return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+            }
+        }
+        Ok(String::new())
     }
 
     fn parse(&self, text: &str) -> Result<Vec<Outcome>, NodeError> {
@@ -94,6 +116,19 @@ impl HelperRunner for MachineRunner {
     }
 }
 
+/// The files that a container runtime tries for `program`, in order.
+fn candidates(program: &str, path: &str) -> Vec<String> {
+    if program.contains('/') {
+        return vec![program.to_owned()];
+    }
+    // moby, oci/defaults.go
+    let default = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    let path = if path.is_empty() { default } else { path };
+    path.split(':')
+        .map(|folder| format!("{}/{program}", folder.trim_end_matches('/')))
+        .collect()
+}
+
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
@@ -101,6 +136,13 @@ mod tests {
 
     use super::*;
     use crate::data::{self, Places};
+
+    #[test]
+    fn a_binary_is_searched_for_as_a_container_runtime_does() {
+        assert_eq!(candidates("/opt/etcd", "/bin"), ["/opt/etcd"]);
+        assert_eq!(candidates("etcd", "/a:/b/"), ["/a/etcd", "/b/etcd"]);
+        assert!(candidates("etcd", "").contains(&"/usr/local/bin/etcd".to_owned()));
+    }
 
     #[tokio::test]
     async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {

@@ -1,22 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `agent`: runs many helper commands at once over one pair of standard streams, so that one ssh
-//! session and one `sudo` are enough for a node. When the input ends, all of them are killed.
+//! `agent [--requests]`: runs many helper commands at once over one pair of standard streams, so that
+//! one ssh session, container or exec is enough for a node. When the input ends, all of them are killed.
+//!
+//! `--requests` is for short file operations in a container or pod. A command that has started always
+//! runs to its end and prints its output then. The agent exits after an hour without a frame.
+
+use core::ffi::{CStr, c_char};
 
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::fd::{AsFd as _, OwnedFd};
+use rustix::fs::{MemfdFlags, SeekFrom};
 use rustix::io::{Errno, Result, retry_on_intr};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 use rustix::process::{Pid, Signal, WaitOptions};
 
-use super::serve::{fill, run_and_exit};
-use crate::frames::{self, CHANNELS, INPUT_WINDOW, MAX_PAYLOAD, OUTPUT_WINDOW};
+use crate::arguments::{Arguments, Words};
+use crate::frames::{self, CHANNELS, INPUT_WINDOW, MAX_ARGUMENTS, MAX_PAYLOAD, OUTPUT_WINDOW};
 use crate::{files, system};
 
 /// A process that has closed its output is polled, because on a failing disk it may never exit.
 const REAP_INTERVAL: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 1_000_000,
+};
+
+/// Ends the agent of a workstation that vanished without closing its connection.
+const IDLE_LIMIT: Timespec = Timespec {
+    tv_sec: 3600,
+    tv_nsec: 0,
 };
 
 /// Input that the processes have not read yet. Only the pages in use take memory.
@@ -34,23 +46,27 @@ struct Agent {
     processes: [Option<Process>; CHANNELS],
     input: &'static mut [[u8; INPUT_WINDOW]; CHANNELS],
     buffer: [u8; MAX_PAYLOAD],
+    serves_requests: bool,
 }
 
-pub fn run() -> i32 {
+pub fn run(words: Words) -> i32 {
     let input = &raw mut INPUT;
     let mut agent = Agent {
         processes: [const { None }; CHANNELS],
         // SAFETY: the program has one thread, and this is the only reference.
         input: unsafe { &mut *input },
         buffer: [0; MAX_PAYLOAD],
+        serves_requests: words.flag(c"--requests"),
     };
     let mut result = files::print(frames::GREETING.as_bytes());
     while result.is_ok() {
         result = agent.step();
     }
-    for process in agent.processes.iter().flatten() {
+    for process in agent.processes.iter_mut().filter_map(Option::take) {
         let _ = rustix::process::kill_process(process.pid, Signal::KILL);
     }
+    // A container ends with its first process, which inherits the commands that are still running.
+    while agent.serves_requests && rustix::process::wait(WaitOptions::empty()).is_ok() {}
     match result {
         Err(Errno::PIPE) => crate::DONE,
         _ => crate::FAILED,
@@ -73,7 +89,7 @@ impl Agent {
         let mut watched: [_; 2 * CHANNELS + 1] =
             core::array::from_fn(|_| PollFd::from_borrowed_fd(stdin, PollFlags::IN));
         let mut owners = [(0, 0); 2 * CHANNELS + 1];
-        let (mut count, mut timeout) = (1, None);
+        let (mut count, mut timeout) = (1, self.serves_requests.then_some(&IDLE_LIMIT));
         for (channel, process) in self.processes.iter().enumerate() {
             let Some(process) = process else { continue };
             if matches!(process.sockets, [None, None]) {
@@ -90,7 +106,10 @@ impl Agent {
                 }
             }
         }
-        retry_on_intr(|| rustix::event::poll(&mut watched[..count], timeout))?;
+        let ready = retry_on_intr(|| rustix::event::poll(&mut watched[..count], timeout))?;
+        if ready == 0 && timeout == Some(&IDLE_LIMIT) {
+            return Err(Errno::TIMEDOUT);
+        }
         let mut readable = [[false; 2]; CHANNELS];
         for (socket, (channel, index)) in watched.iter().zip(owners).take(count).skip(1) {
             readable[channel][index] = !(socket.revents() - PollFlags::OUT).is_empty();
@@ -187,7 +206,7 @@ impl Agent {
                 .and_then(|()| rustix::stdio::dup2_stdout(&child_stdio))
                 .and_then(|()| rustix::stdio::dup2_stderr(&child_stderr));
             drop((stdio, child_stdio, stderr, child_stderr));
-            if ready.is_err() {
+            if ready.is_err() || (self.serves_requests && outlive_connection().is_err()) {
                 system::exit(crate::FAILED);
             }
             run_and_exit(&self.buffer[..length])
@@ -199,4 +218,58 @@ impl Agent {
             output_window: OUTPUT_WINDOW,
         })
     }
+}
+
+/// Returns in a new process that neither the agent nor a closed socket can end, because it writes to
+/// memory. The calling process waits for it and passes on its output and exit code.
+fn outlive_connection() -> Result<()> {
+    let output = rustix::fs::memfd_create(c"output", MemfdFlags::CLOEXEC)?;
+    let Some(child) = system::split()? else {
+        return rustix::stdio::dup2_stdout(&output);
+    };
+    let ended = retry_on_intr(|| rustix::process::waitpid(Some(child), WaitOptions::empty()))?;
+    let Some(code) = ended.and_then(|(_, status)| status.exit_status()) else {
+        // The output is incomplete, so the workstation must see that the command was killed.
+        rustix::process::kill_process(rustix::process::getpid(), Signal::KILL)?;
+        return Err(Errno::INTR);
+    };
+    rustix::fs::seek(&output, SeekFrom::Start(0))?;
+    // SAFETY: descriptor 1 is never closed by this program.
+    files::copy_bytes(&output, unsafe { rustix::stdio::stdout() })?;
+    system::exit(code)
+}
+
+/// Fills `bytes` from stdin and reads no further. Returns false if stdin ends first.
+pub fn fill(mut bytes: &mut [u8]) -> Result<bool> {
+    // SAFETY: descriptor 0 is never closed by this program.
+    let stdin = unsafe { rustix::stdio::stdin() };
+    while !bytes.is_empty() {
+        let read = rustix::io::retry_on_intr(|| rustix::io::read(stdin, &mut *bytes))?;
+        if read == 0 {
+            return Ok(false);
+        }
+        bytes = bytes.get_mut(read..).unwrap_or_default();
+    }
+    Ok(true)
+}
+
+/// Runs the commands in `rest`, where each argument is followed by a NUL, and ends this process.
+fn run_and_exit(mut rest: &[u8]) -> ! {
+    // NULL must follow the last argument.
+    let mut words = [core::ptr::null::<c_char>(); MAX_ARGUMENTS + 1];
+    let mut count = 0;
+    while let Ok(word) = CStr::from_bytes_until_nul(rest) {
+        if count == MAX_ARGUMENTS {
+            system::exit(crate::USAGE);
+        }
+        if let Some(slot) = words.get_mut(count) {
+            *slot = word.as_ptr();
+        }
+        count += 1;
+        rest = rest.get(word.count_bytes() + 1..).unwrap_or_default();
+    }
+    let words = words.get(..count).unwrap_or_default();
+    // SAFETY: this process never leaves this function, so the arguments stay valid.
+    let arguments = unsafe { Arguments::from_words(words) };
+    system::exit(crate::run(arguments))
 }

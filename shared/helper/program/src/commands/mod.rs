@@ -20,7 +20,6 @@ mod remove_aside;
 mod remove_copied;
 mod rename;
 mod same;
-mod serve;
 mod space;
 mod stat;
 mod transfer;
@@ -64,9 +63,8 @@ pub fn run(words: Words) -> i32 {
         b"exec" => exec::run(words),
         b"connect" => connect::run(words),
         b"receive" => receive::run(words),
-        b"serve" => serve::run(),
         b"wait" => wait::run(),
-        b"agent" => agent::run(),
+        b"agent" => agent::run(words),
         b"append" => machine::run(words, transfer::append),
         b"data-end" => machine::run(words, transfer::data_end),
         b"buffer" => machine::run(words, machine::buffer),

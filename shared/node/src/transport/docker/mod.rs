@@ -5,7 +5,5 @@
 pub mod live;
 pub mod names;
 mod runner;
-mod session;
 
-pub use runner::DockerRunner;
-pub use session::Sessions;
+pub use runner::{DockerRunner, HelperContainer};

@@ -1,37 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::machine::{self, Machine};
+use cluster::machine::{self, HELPER_INPUT, Machine};
 use containers::docker::{Engine, EngineError};
 use node_helper::Outcome;
 use serde_json::{Value, json};
 
-use super::session::{Answer, NoAnswer, Session, Sessions, give_up};
 use super::{live, names};
 use crate::NodeError;
-use crate::transport::HelperRunner;
+use crate::transport::machine::{DEADLINE, REQUEST_AGENT};
+use crate::transport::{Connections, HelperRunner, MachineRunner};
 
-/// Where the helper lies in its container.
+/// The path of the helper binary in its container.
 const PROGRAM: &str = "/.kubectl-etcd-helper";
-/// Where content to be written lies in its container.
-const CONTENT: &str = "/.kubectl-etcd-content";
-/// A look or a rename takes milliseconds; walking a huge folder or a slow disk takes longer.
-const DEADLINE: Duration = Duration::from_secs(120);
-/// How often the holder's first words are looked for, and how long after each look.
-const HOLDER_LOOKS: u32 = 500;
+/// How often the lock holder's log is polled, and the pause between two polls.
+const HOLDER_POLLS: u32 = 500;
 const HOLDER_PAUSE: Duration = Duration::from_millis(20);
+
+/// A container in which the helper runs as an agent. The engine removes it when its connection closes.
+pub struct HelperContainer {
+    name: String,
+    image: String,
+    mounts: Vec<Value>,
+}
 
 /// Runs the helper in a container of the image that etcd itself runs: one for all that is asked, and
 /// one that holds the lock on the database and outlives this program.
 pub struct DockerRunner<'a> {
     /// The engine.
     pub engine: &'a Engine,
-    /// The containers that are there already.
-    pub sessions: &'a Sessions,
+    pub connections: &'a Connections<HelperContainer>,
     /// What and where, for messages.
     pub place: String,
     /// Name of the member's container.
@@ -55,57 +57,34 @@ impl HelperRunner for DockerRunner<'_> {
     }
 
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        let length = content.map(|bytes| bytes.len().to_string());
-        let mut all = Vec::new();
-        if let Some(length) = &length {
-            all.extend(["receive", CONTENT, length, "--"]);
-        }
-        all.extend(words);
-        let serves = |one: &Session| one.image == self.image && one.mounts == self.mounts;
-        let content = content.unwrap_or_default();
-        let answer = self.ask(serves, &all, content).await?;
-        let parsed = node_helper::parse(&answer.stdout);
-        let mut lines = parsed.map_err(|error| self.unexpected(error))?;
-        if matches!(lines.first(), Some(Outcome::Receive { .. })) {
-            lines.remove(0);
-        }
-        if lines.is_empty() {
-            let code = answer.code;
-            return Err(self.unexpected(format!(
-                "the node helper printed nothing (exit code {code})"
-            )));
-        }
-        Ok(lines)
+        let is_suitable =
+            |helper: &HelperContainer| helper.image == self.image && helper.mounts == self.mounts;
+        self.request(is_suitable, async |runner| runner.run(words, content).await)
+            .await
     }
 
     fn content_path(&self) -> &str {
-        CONTENT
+        HELPER_INPUT
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
-        // Any of them sees the image.
-        let serves = |one: &Session| one.image == self.image;
-        for program in names::programs(program, &self.path) {
-            let answer = self
-                .ask(serves, &["exec", &program, "--version"], &[])
-                .await?;
-            if answer.code == 0 {
-                return Ok(answer.stdout);
-            }
-        }
-        Ok(String::new())
+        let is_suitable = |helper: &HelperContainer| helper.image == self.image;
+        self.request(is_suitable, async |runner| {
+            runner.version_in_image(program, &self.path).await
+        })
+        .await
     }
 
     async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::holder(self.container);
-        let id = match self.create(&holder, words, Life::OfItsOwn).await {
+        let id = match self.create(&holder, words, Lifetime::UntilRemoved).await {
             // One that ended, or that runs already, has the name.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
                 if self.holder_runs().await? {
                     return Ok(Vec::new());
                 }
                 self.end_holder().await?;
-                self.create(&holder, words, Life::OfItsOwn).await?
+                self.create(&holder, words, Lifetime::UntilRemoved).await?
             }
             created => created?,
         };
@@ -128,36 +107,28 @@ impl HelperRunner for DockerRunner<'_> {
     }
 }
 
-/// How long a helper container lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Life {
-    /// Until the connection to its stdin ends.
-    Ours,
-    /// Until somebody removes it.
-    OfItsOwn,
+enum Lifetime {
+    UntilDisconnected,
+    UntilRemoved,
 }
 
 impl DockerRunner<'_> {
-    /// A helper container as a machine. It ends with the connection, and so does all that runs in it.
+    /// Starts a helper container for the caller alone. Dropping the machine stops everything in it.
     pub async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
-        let (stdout, stdin) = self.begin("agent").await?.attached.into_streams();
-        let connect = machine::over_agent(self.engine.host().to_owned(), stdout, stdin);
-        let connected = tokio::time::timeout(DEADLINE, connect).await;
-        connected
-            .unwrap_or_else(|elapsed| Err(elapsed.into()))
-            .map_err(|error| self.unexpected(error))
+        Ok(self.start_agent(&["agent"]).await?.1)
     }
 
-    /// Makes sure that the next request finds its container ready.
-    pub(crate) async fn get_ready(&self) -> Result<(), NodeError> {
-        let session = self.begin("serve").await?;
-        self.sessions.put(session).await;
+    /// Starts the container for the next request ahead of time.
+    pub(crate) async fn prepare(&self) -> Result<(), NodeError> {
+        let (helper, machine) = self.start_agent(&REQUEST_AGENT).await?;
+        self.connections.put(helper, machine);
         Ok(())
     }
 
     /// What the holder says once it has tried.
     async fn first_words(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
-        for _ in 0..HOLDER_LOOKS {
+        for _ in 0..HOLDER_POLLS {
             let lines = self.engine.logs_tail(holder, 10, None).await?;
             let text: String = lines
                 .iter()
@@ -172,77 +143,65 @@ impl DockerRunner<'_> {
         Err(self.unexpected("the holder of the database's lock did not start"))
     }
 
-    /// Has a request answered by a container that serves, made where there is none.
-    async fn ask(
+    /// Sends a request to a suitable helper container, which is started if there is none.
+    async fn request<T>(
         &self,
-        serves: impl Fn(&Session) -> bool,
-        words: &[&str],
-        content: &[u8],
-    ) -> Result<Answer, NodeError> {
-        let request = node_helper::request(words, content)
-            .ok_or_else(|| self.unexpected("its paths are too long for the node helper"))?;
-        let mut session = match self.sessions.take(serves).await {
-            Some(session) => session,
-            None => self.begin("serve").await?,
+        is_suitable: impl Fn(&HelperContainer) -> bool,
+        request: impl AsyncFnOnce(&MachineRunner) -> Result<T, NodeError>,
+    ) -> Result<T, NodeError> {
+        let (helper, machine) = match self.connections.take(is_suitable) {
+            Some(connection) => connection,
+            None => self.start_agent(&REQUEST_AGENT).await?,
         };
-        let answer = tokio::time::timeout(DEADLINE, session.ask(&request)).await;
-        let no_answer = match answer {
-            Ok(Ok(answer)) => {
-                // Where the content was not taken whole, the rest of it is still on its way.
-                if content.is_empty() || has_received(&answer) {
-                    self.sessions.put(session).await;
-                }
-                return Ok(answer);
-            }
-            Ok(Err(no_answer)) => Some(no_answer),
-            Err(_) => None,
-        };
-        give_up(self.engine, session).await;
-        Err(match no_answer {
-            Some(NoAnswer::Engine(error)) => error.into(),
-            Some(NoAnswer::Ended(said)) => self.unexpected(match node_helper::parse(&said) {
-                Ok(lines) if lines.contains(&Outcome::Usage) => {
-                    "the node helper is from another release and does not support `serve`"
-                        .to_owned()
-                }
-                _ => format!("the node helper ended without an answer: {}", said.trim()),
-            }),
-            None => self.unexpected(format!(
-                "the node helper has not answered within {} s",
-                DEADLINE.as_secs()
-            )),
-        })
-    }
-
-    /// Makes and starts a container that serves.
-    async fn begin(&self, command: &str) -> Result<Session, NodeError> {
-        let name = names::helper(self.container);
-        live::note(self.engine, &name);
-        let created = self.create(&name, &[command], Life::Ours).await;
-        live::answered(&name);
-        let begun = async {
-            let id = created?;
-            let attached = self.engine.attach(&id).await?;
-            self.engine.start_container(&id).await?;
-            Ok(attached)
-        };
-        match begun.await {
-            Ok(attached) => Ok(Session {
-                name,
-                image: self.image.clone(),
-                mounts: self.mounts.clone(),
-                attached,
-                used: Instant::now(),
-            }),
-            Err(error) => {
-                let _ = live::remove(self.engine, &name).await;
-                Err(error)
-            }
+        let place = self.place.clone();
+        let runner = MachineRunner { place, machine };
+        let result = request(&runner).await;
+        match &result {
+            Ok(_) => self.connections.put(helper, runner.machine),
+            // The command must not go on running. A failed removal is repeated when the program exits.
+            Err(_) => drop(live::remove(self.engine, &helper.name).await),
         }
+        result
     }
 
-    async fn create(&self, name: &str, words: &[&str], life: Life) -> Result<String, NodeError> {
-        let is_ours = life == Life::Ours;
+    async fn start_agent(
+        &self,
+        words: &[&str],
+    ) -> Result<(HelperContainer, Arc<dyn Machine>), NodeError> {
+        let helper = HelperContainer {
+            name: names::helper(self.container),
+            image: self.image.clone(),
+            mounts: self.mounts.clone(),
+        };
+        live::note(self.engine, &helper.name);
+        let created = self
+            .create(&helper.name, words, Lifetime::UntilDisconnected)
+            .await;
+        live::answered(&helper.name);
+        let connect = async {
+            let id = created?;
+            let (stdout, stdin) = self.engine.attach(&id).await?;
+            self.engine.start_container(&id).await?;
+            let connect = machine::over_agent(self.engine.host().to_owned(), stdout, stdin);
+            let connected = tokio::time::timeout(DEADLINE, connect).await;
+            connected
+                .unwrap_or_else(|elapsed| Err(elapsed.into()))
+                .map_err(|error| self.unexpected(error))
+        };
+        let machine = connect.await;
+        if machine.is_err() {
+            let _ = live::remove(self.engine, &helper.name).await;
+        }
+        Ok((helper, machine?))
+    }
+
+    async fn create(
+        &self,
+        name: &str,
+        words: &[&str],
+        lifetime: Lifetime,
+    ) -> Result<String, NodeError> {
+        let is_attached = lifetime == Lifetime::UntilDisconnected;
         let request = json!({
             "Image": &self.image,
             "Entrypoint": [PROGRAM],
@@ -253,18 +212,18 @@ impl DockerRunner<'_> {
             "Healthcheck": { "Test": ["NONE"] },
             // The first process of a container ignores every signal without a handler but this one.
             "StopSignal": "SIGKILL",
-            "OpenStdin": is_ours,
-            "StdinOnce": is_ours,
+            "OpenStdin": is_attached,
+            "StdinOnce": is_attached,
             "Labels": { names::LABEL: self.run },
             "HostConfig": {
                 "NetworkMode": "none",
                 "Mounts": self.mounts,
                 "SecurityOpt": ["label=disable"],
                 "RestartPolicy": { "Name": "no", "MaximumRetryCount": 0 },
-                "AutoRemove": is_ours,
+                "AutoRemove": is_attached,
                 // The engine's default driver may be one that cannot be read back; and what a member's
                 // files hold need not lie in a log.
-                "LogConfig": { "Type": if is_ours { "none" } else { "json-file" }, "Config": {} },
+                "LogConfig": { "Type": if is_attached { "none" } else { "json-file" }, "Config": {} },
             },
         });
         let created = self.engine.create_container(Some(name), &request).await?;
@@ -288,13 +247,6 @@ impl DockerRunner<'_> {
             why: why.to_string(),
         }
     }
-}
-
-/// Whether the program took all of the content that came with a request.
-fn has_received(answer: &Answer) -> bool {
-    let first = answer.stdout.lines().next().unwrap_or_default();
-    let said = node_helper::parse(first).unwrap_or_default();
-    matches!(said.first(), Some(Outcome::Receive { .. }))
 }
 
 fn archive(program: &[u8]) -> std::io::Result<Bytes> {
