@@ -25,7 +25,9 @@ pub use error::NodeError;
 pub use fatal_line::{fatal_line, log_message};
 pub use kind::{NodeKind, NodeRequest};
 pub use kinds::{KINDS, Opened, open};
-pub use manager::{Leftover, LeftoverKind, MemberManager, NewStart, NodeStep, Watch};
+pub use manager::{
+    DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeStep, Watch,
+};
 pub use transport::docker::live::remove_all as remove_helper_containers;
 pub use transport::docker::names::LABEL as CONTAINER_LABEL;
 pub use view::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE, RunRecord};

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -7,6 +8,8 @@ use cluster::machine::Machine;
 use serde::{Deserialize, Serialize};
 
 use super::NodeError;
+use crate::data::{self, Places};
+use crate::transport::HelperRunner;
 use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
 
 /// Told how many bytes of how many are done; `false` ends the work, which can be done again.
@@ -33,11 +36,25 @@ pub trait MemberManager {
     /// and after the change.
     async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError>;
 
-    /// Writes the lock file beside the data; it fails where another run's lies there.
-    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError>;
+    /// Gives access to the member's files, after the checks that `access` needs. `None` means that
+    /// there are no files to handle, as for data in a container's own layer.
+    async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError>;
 
-    /// Writes the run record beside the data (0600).
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError>;
+    /// Writes the lock file in the data directory. Fails if another run holds it.
+    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        match self.member_data(DataAccess::Lock).await? {
+            Some(files) => data::write_lock(&*files.runner, &files.places, holder).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Writes the run record in the data directory, with mode 0600.
+    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        match self.member_data(DataAccess::OwnFiles).await? {
+            Some(files) => data::write_record(&*files.runner, &files.places, record).await,
+            None => Ok(()),
+        }
+    }
 
     /// Takes lock file, run record and the hold on the database away again.
     async fn release(&self) -> Result<(), NodeError>;
@@ -46,19 +63,34 @@ pub trait MemberManager {
     /// lock that etcd takes on its database.
     async fn stop(&self) -> Result<(), NodeError>;
 
-    /// Renames the member's data beside itself. Returns the pairs (from, to) renamed.
-    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError>;
+    /// Renames the member's data in place. Returns the old and new paths.
+    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
+        match self.member_data(DataAccess::SetAside).await? {
+            Some(files) => data::set_aside(&*files.runner, &files.places, stamp).await,
+            None => Ok(Vec::new()),
+        }
+    }
 
-    /// Copies what was set aside under this stamp or later to the folder of `--aside-dir`, reads the copies
-    /// back and compares them. Returns the pairs (what was set aside, its copy).
+    /// Copies what was set aside under this stamp or later to `--aside-dir`, and verifies the copies.
+    /// Returns the paths of each original and its copy.
     async fn copy_away(
         &self,
         stamp: &str,
         watch: Watch<'_>,
-    ) -> Result<Vec<(String, String)>, NodeError>;
+    ) -> Result<Vec<(String, String)>, NodeError> {
+        match self.member_data(DataAccess::Archive).await? {
+            Some(files) => data::copy_away(&*files.runner, &files.places, stamp, watch).await,
+            None => Ok(Vec::new()),
+        }
+    }
 
-    /// Removes the originals of what was just copied and compared.
-    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError>;
+    /// Removes the originals that `copy_away` has just copied and verified.
+    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
+        match self.member_data(DataAccess::Archive).await? {
+            Some(files) => data::remove_copied(&*files.runner, &files.places, stamp).await,
+            None => Ok(()),
+        }
+    }
 
     /// Lets go of the database and writes the new definition; the old one is kept.
     async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError>;
@@ -81,8 +113,13 @@ pub trait MemberManager {
     /// What earlier runs set aside on this node.
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError>;
 
-    /// Removes one of them for good.
-    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError>;
+    /// Permanently removes one of the leftovers.
+    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
+        match self.member_data(DataAccess::OwnFiles).await? {
+            Some(files) => data::remove_aside(&*files.runner, &leftover.inner_path).await,
+            None => Ok(()),
+        }
+    }
 
     /// For a member in a plain container: a container with the same image and data, but no network.
     async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
@@ -102,6 +139,25 @@ pub trait MemberManager {
     async fn wait_ready(&self, _: &base::stop_flag::StopFlag) -> Option<Result<String, String>> {
         None
     }
+}
+
+/// A member's files and the transport that reaches them.
+pub struct MemberData<'a> {
+    pub(crate) runner: Rc<dyn HelperRunner + 'a>,
+    pub(crate) places: Places,
+}
+
+/// What the caller of [`MemberManager::member_data`] is about to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataAccess {
+    /// Write the lock file, which is the first change of a run.
+    Lock,
+    /// Write the run record or remove a leftover. etcd may be running.
+    OwnFiles,
+    /// Rename the data. etcd must be stopped.
+    SetAside,
+    /// Copy or remove data that was set aside. etcd must be stopped.
+    Archive,
 }
 
 /// Steps that happen on the node, for [`MemberManager::commands`].

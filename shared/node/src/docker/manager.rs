@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,11 +22,11 @@ use super::{definition, mounts, names, script};
 use crate::data::{self, Seen};
 use crate::transport::docker::live;
 use crate::transport::docker::names as helper_names;
-use crate::view::{LockHolder, NodeView};
+use crate::view::NodeView;
 use crate::words;
 use crate::{
-    Leftover, LeftoverKind, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep,
-    RunRecord, Watch,
+    DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
+    NodeError, NodeStep,
 };
 
 /// How long a container may take to be gone after its kill.
@@ -84,22 +85,14 @@ impl MemberManager for DockerNode {
         })
     }
 
-    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+    async fn member_data(&self, _: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let template = self.template().await?;
         self.forget();
-        match self.runner(&template).await? {
-            Some(runner) => data::write_lock(&runner, &template.places, holder).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
-        let template = self.template().await?;
-        self.forget();
-        match self.runner(&template).await? {
-            Some(runner) => data::write_record(&runner, &template.places, record).await,
-            None => Ok(()),
-        }
+        let runner = self.runner(&template).await?;
+        Ok(runner.map(|runner| MemberData {
+            runner: Rc::new(runner),
+            places: template.places,
+        }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {
@@ -134,36 +127,6 @@ impl MemberManager for DockerNode {
         stopped?;
         match &runner {
             Some(runner) => data::hold(runner, &template.places).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
-        let template = self.template().await?;
-        self.forget();
-        match self.runner(&template).await? {
-            Some(runner) => data::set_aside(&runner, &template.places, stamp).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
-    async fn copy_away(
-        &self,
-        stamp: &str,
-        watch: Watch<'_>,
-    ) -> Result<Vec<(String, String)>, NodeError> {
-        let template = self.template().await?;
-        match self.runner(&template).await? {
-            Some(runner) => data::copy_away(&runner, &template.places, stamp, watch).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
-    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
-        let template = self.template().await?;
-        self.forget();
-        match self.runner(&template).await? {
-            Some(runner) => data::remove_copied(&runner, &template.places, stamp).await,
             None => Ok(()),
         }
     }
@@ -325,24 +288,15 @@ impl MemberManager for DockerNode {
     }
 
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
-        match leftover.kind {
-            LeftoverKind::Definition => {
-                // Its anonymous volumes stay: the new container uses them by name.
-                let removed = self
-                    .engine
-                    .remove_container(&leftover.name, false, false)
-                    .await;
-                Ok(removed?)
-            }
-            LeftoverKind::Data => {
-                let template = self.template().await?;
-                self.forget();
-                match self.runner(&template).await? {
-                    Some(runner) => data::remove_aside(&runner, &leftover.inner_path).await,
-                    None => Ok(()),
-                }
-            }
+        if leftover.kind == LeftoverKind::Definition {
+            // Its anonymous volumes stay, because the new container uses them by name.
+            self.engine
+                .remove_container(&leftover.name, false, false)
+                .await?;
+        } else if let Some(files) = self.member_data(DataAccess::OwnFiles).await? {
+            data::remove_aside(&*files.runner, &leftover.inner_path).await?;
         }
+        Ok(())
     }
 
     async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {

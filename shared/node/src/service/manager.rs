@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::rc::Rc;
+
 use async_trait::async_trait;
 use base::shell::{join, quote};
 use cluster::access::{file_tail, pod_logs};
@@ -11,9 +13,12 @@ use super::drop_ins::{self, NewFile};
 use super::rancher::{MANIFEST, kept_manifest};
 use super::service_type::{Program, Service, ServiceManager};
 use crate::transport::HelperRunner as _;
-use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
+use crate::view::{MemberDefinition, NodeView};
 use crate::words::is_new;
-use crate::{Leftover, LeftoverKind, MemberManager, NewStart, NodeError, NodeStep, Watch, data};
+use crate::{
+    DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeError, NodeStep,
+    data,
+};
 
 #[async_trait(?Send)]
 impl MemberManager for ServiceManager {
@@ -68,9 +73,20 @@ impl MemberManager for ServiceManager {
         })
     }
 
-    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
-        let places = self.places().await?;
-        if !self.control.exists(&places.data_dir).await? {
+    async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
+        let places = match access {
+            DataAccess::Lock | DataAccess::OwnFiles => self.places().await?,
+            DataAccess::Archive => self.stopped().await?.places,
+            DataAccess::SetAside => {
+                let service = self.stopped().await?;
+                // First, so that the server is never without both its data and a peer to join.
+                if let Program::Rancher(server) = &service.program {
+                    self.write_join_config(server).await?;
+                }
+                service.places
+            }
+        };
+        if access == DataAccess::Lock && !self.control.exists(&places.data_dir).await? {
             // Someone deleted it. etcd must be able to write to the one that holds our lock file.
             let unit = self.control.unit().await?;
             let user = Some(unit.get("User"))
@@ -80,11 +96,8 @@ impl MemberManager for ServiceManager {
                 .run(&["install", "-d", "-m", "700", "-o", user, &places.data_dir])
                 .await?;
         }
-        data::write_lock(&self.control.runner, &places, holder).await
-    }
-
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
-        data::write_record(&self.control.runner, &self.places().await?, record).await
+        let runner = Rc::new(self.control.runner.clone());
+        Ok(Some(MemberData { runner, places }))
     }
 
     /// A guard that is still there stays: a rollback has then left the unit without a member, and
@@ -108,33 +121,6 @@ impl MemberManager for ServiceManager {
             self.stop_pod(&service).await?;
         }
         data::hold(&self.control.runner, &service.places).await
-    }
-
-    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
-        let service = self.stopped().await?;
-        // First, so that the server is never without both its data and a peer to join.
-        if let Program::Rancher(server) = &service.program {
-            self.write_join_config(server).await?;
-        }
-        data::set_aside(&self.control.runner, &service.places, stamp).await
-    }
-
-    async fn copy_away(
-        &self,
-        stamp: &str,
-        watch: Watch<'_>,
-    ) -> Result<Vec<(String, String)>, NodeError> {
-        data::copy_away(
-            &self.control.runner,
-            &self.stopped().await?.places,
-            stamp,
-            watch,
-        )
-        .await
-    }
-
-    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
-        data::remove_copied(&self.control.runner, &self.stopped().await?.places, stamp).await
     }
 
     async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
@@ -225,10 +211,6 @@ impl MemberManager for ServiceManager {
             }
         }
         Ok(found)
-    }
-
-    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
-        data::remove_aside(&self.control.runner, &leftover.inner_path).await
     }
 
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -14,11 +15,11 @@ use super::seen::Manifests;
 use super::{names, script};
 use crate::data::{self, Places};
 use crate::transport::check;
-use crate::view::{LockHolder, NodeView};
+use crate::view::NodeView;
 use crate::words::is_new;
 use crate::{
-    Leftover, LeftoverKind, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep,
-    RunRecord, Watch,
+    DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
+    NodeError, NodeStep,
 };
 use base::stop_flag::StopFlag;
 
@@ -73,16 +74,16 @@ impl MemberManager for StaticPodNode {
         })
     }
 
-    async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
-        let (_, on_node) = self.all().await?;
+    async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
+        let (manifests, OnNode { places, .. }) = self.all().await?;
+        // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
+        let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
+        if moves_data && !manifests.of_kubelet.is_empty() {
+            return Err(self.put_in_meanwhile());
+        }
         self.forget();
-        data::write_lock(self.runner.as_ref(), &on_node.places, holder).await
-    }
-
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
-        let (_, on_node) = self.all().await?;
-        self.forget();
-        data::write_record(self.runner.as_ref(), &on_node.places, record).await
+        let runner = Rc::clone(&self.runner);
+        Ok(Some(MemberData { runner, places }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {
@@ -116,27 +117,6 @@ impl MemberManager for StaticPodNode {
         self.watch.stop(&manifests.api_servers).await;
         self.see_gone(&on_node.places).await?;
         data::hold(self.runner.as_ref(), &on_node.places).await
-    }
-
-    async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
-        let on_node = self.on_node_at_rest().await?;
-        self.forget();
-        data::set_aside(self.runner.as_ref(), &on_node.places, stamp).await
-    }
-
-    async fn copy_away(
-        &self,
-        stamp: &str,
-        watch: Watch<'_>,
-    ) -> Result<Vec<(String, String)>, NodeError> {
-        let on_node = self.on_node_at_rest().await?;
-        data::copy_away(self.runner.as_ref(), &on_node.places, stamp, watch).await
-    }
-
-    async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
-        let on_node = self.on_node_at_rest().await?;
-        self.forget();
-        data::remove_copied(self.runner.as_ref(), &on_node.places, stamp).await
     }
 
     /// Writes the new manifest beside the kubelet's folder and keeps the old one for good.
@@ -278,12 +258,6 @@ impl MemberManager for StaticPodNode {
         Ok(all)
     }
 
-    async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
-        self.all().await?;
-        self.forget();
-        data::remove_aside(self.runner.as_ref(), &leftover.inner_path).await
-    }
-
     async fn pod_image(&self) -> Result<Option<String>, NodeError> {
         let manifests = self.manifests().await?;
         Ok(manifests
@@ -391,17 +365,6 @@ impl StaticPodNode {
         }
         let lines = self.runner.run(&["lock", database, "--test"], None).await?;
         Ok(matches!(lines.first(), Some(Outcome::Lock { .. })))
-    }
-
-    /// Where its files are, as long as the kubelet starts nothing there: an etcd of the old settings that
-    /// finds no data may begin a cluster of its own, and while it finds them it can only end.
-    async fn on_node_at_rest(&self) -> Result<OnNode, NodeError> {
-        let (manifests, on_node) = self.all().await?;
-        if manifests.of_kubelet.is_empty() {
-            Ok(on_node)
-        } else {
-            Err(self.put_in_meanwhile())
-        }
     }
 
     fn put_in_meanwhile(&self) -> NodeError {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use diagnosis::model::{Refusal, RefusalId, Version};
 
@@ -16,7 +17,7 @@ pub struct StaticPodNode {
     /// The node.
     pub(super) node: String,
     /// How the node's files are reached.
-    pub(super) runner: Box<dyn HelperRunner>,
+    pub(super) runner: Rc<dyn HelperRunner>,
     /// Who sees the pod.
     pub(super) watch: Box<dyn PodWatch>,
     /// The folder of `--aside-dir`.
@@ -45,7 +46,7 @@ impl StaticPodNode {
     ) -> Self {
         Self {
             node: node.to_owned(),
-            runner,
+            runner: runner.into(),
             watch,
             aside_dir: aside_dir.map(str::to_owned),
             cache: RefCell::default(),
