@@ -3,47 +3,31 @@
 use base::error::{Explain, Kind, ShownError};
 use diagnosis::model::Refusal;
 
-/// A node access failed.
+/// An operation on a node failed. `place` is [`MemberManager::place`](crate::MemberManager::place).
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The engine or its answer.
     #[error(transparent)]
     Engine(#[from] containers::docker::EngineError),
-    /// What reaches the node, or its answer.
+    /// The connection to the node or the Kubernetes API failed.
     #[error("{}", .0.message())]
     Access(Box<ShownError>),
-    /// The helper program said no.
+    /// A helper command failed.
     #[error("{place}: {tried} failed on \"{path}\": {why}")]
     Helper {
-        /// What and where.
         place: String,
-        /// What was tried.
         tried: String,
-        /// The path.
         path: String,
-        /// Why.
         why: String,
     },
-    /// Not even a small file can be written beside the data.
+    /// There is no space for even a small file in the data directory.
     #[error("{place}: there is no space for \"{path}\"")]
-    Full {
-        /// What and where.
-        place: String,
-        /// The file.
-        path: String,
-    },
-    /// The user stopped it; it can be done again.
+    Full { place: String, path: String },
+    /// The user interrupted the operation. It can be repeated.
     #[error("stopped")]
     Stopped,
-    /// Something is not as it must be.
     #[error("{place}: {why}")]
-    Unexpected {
-        /// What and where.
-        place: String,
-        /// What.
-        why: String,
-    },
-    /// A refusal that only the doing could find; nothing was changed by this call.
+    Unexpected { place: String, why: String },
+    /// A refusal that was found during the operation. This call changed nothing.
     #[error("{} ({})", .0.sentence, .0.id)]
     Refused(Box<Refusal>),
 }
@@ -76,7 +60,6 @@ impl NodeError {
         Self::Access(Box::new(ShownError::unknown(error.to_string())))
     }
 
-    /// As it is shown.
     pub fn shown(self) -> ShownError {
         self.into()
     }

@@ -10,40 +10,34 @@ use diagnosis::view::Target;
 
 use super::MemberManager;
 
-/// A kind of node: what runs etcd there, and how that is worked on.
+/// A way of running etcd, such as a Docker container.
 ///
-/// A new kind is its own folder with this and a [`MemberManager`], and one line of
-/// [`KINDS`](super::KINDS).
+/// To add one, implement this trait and [`MemberManager`], and list it in [`KINDS`](super::KINDS).
 #[async_trait(?Send)]
 pub trait NodeKind: Sync {
     /// Whether the target is on a node of this kind.
     fn is_for(&self, request: &NodeRequest<'_>) -> bool;
 
-    /// Opens it; nothing is looked at yet. Called only where [`is_for`](Self::is_for) holds.
+    /// Creates the manager without inspecting the node. Called only if [`is_for`](Self::is_for) is true.
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError>;
 
-    /// Why there is no process to be seen although the kind knows where it should be; asked where
-    /// no kind has one.
+    /// Explains why the target has no process where this kind expects one. Called if no kind matches.
     fn missing(&self, _: &NodeRequest<'_>) -> Option<Refusal> {
         None
     }
 }
 
-/// What a node is opened with.
+/// The input for opening a member's node.
 pub struct NodeRequest<'a> {
-    /// Access settings in use: engines, kubeconfig.
     pub settings: &'a Settings,
-    /// The first look at everything.
     pub observation: &'a Observation,
-    /// Who is meant.
     pub target: &'a Target,
-    /// What the user called it.
+    /// The name that the user gave for the target.
     pub named: &'a str,
-    /// Its process, where an engine or the API shows one.
+    /// The target's process, if an engine or the API reports one.
     pub process: Option<&'a ProcessObservation>,
-    /// The folder of `--aside-dir`.
     pub aside_dir: Option<&'a str>,
-    /// Run id.
+    /// The run ID.
     pub run: &'a str,
 }
 
@@ -69,14 +63,12 @@ impl NodeRequest<'_> {
             .filter(|_| nodes.iter().all(|other| other.machine.is_err()))
     }
 
-    /// The target's entry in the member list, where it has one.
     pub fn entry(&self) -> Option<(&ListedMember, &MemberObservation)> {
         let is_targets = |url: &String| self.target.peer_urls.contains(url);
         let mut listed = self.observation.listed();
         listed.find(|(listed, _)| listed.peer_urls.iter().any(is_targets))
     }
 
-    /// Whether it does its work, wherever it runs.
     pub fn is_healthy(&self) -> bool {
         let entry = self.entry();
         entry.is_some_and(|(_, seen)| member_health(self.observation, seen).is_healthy())

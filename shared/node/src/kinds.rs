@@ -8,21 +8,18 @@ use super::service::SystemdService;
 use super::static_pod::StaticPod;
 use super::{MemberManager, NodeKind, NodeRequest, not_ours};
 
-/// Every kind of node, in the order in which they are asked.
+/// Every kind of node, in the order in which they are tried.
 pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
 
-/// A node, or why there is none to work on.
 pub enum Opened {
-    /// Ready to be looked at.
     Ready(Box<dyn MemberManager>),
-    /// Nothing can be done with it.
     Refused(Refusal),
 }
 
-/// Opens the target's node by the first kind that it is of.
+/// Opens the target's node with the first kind that matches.
 ///
 /// # Errors
-/// What reaches it cannot be set up.
+/// The connection to the node cannot be set up.
 pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Opened, ShownError> {
     for kind in KINDS {
         if kind.is_for(request) {
@@ -58,7 +55,7 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
             strays.join(", ")
         ));
     }
-    // A list that no majority stands behind is no ground for removing anything.
+    // Never advise a removal based on a member list that no quorum has confirmed.
     let is_current = request.observation.has_current_list();
     let gone = if request.is_healthy() {
         "The member itself is healthy, so there is nothing to replace."
@@ -69,7 +66,7 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
         "Do not remove, replace or wipe anything until a majority of the members responds."
     };
     let rights = notes.contains("403 Forbidden").then(|| {
-        // Roles are printed for whoever may grant them.
+        // The user can pass the roles on to an administrator.
         "kubectl etcd-health --rbac".to_owned()
     });
     let removal = request.removal();
@@ -85,7 +82,7 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     )
 }
 
-/// Processes that look like etcd's and belong to no entry of the list: a backup's, an exporter's.
+/// Processes that look like etcd but match no member, such as backup jobs and exporters.
 fn strays(request: &NodeRequest<'_>) -> Vec<String> {
     let unlisted = request.observation.members.iter();
     unlisted
@@ -98,7 +95,6 @@ fn strays(request: &NodeRequest<'_>) -> Vec<String> {
         .collect()
 }
 
-/// How else a node can be reached.
 const WAYS: &str = "Reach the node in another way:\n\
                     - Log in to it with `--ssh USER@ADDRESS`.\n\
                     - Run this command on the node with `--via local`.\n\

@@ -12,28 +12,29 @@ use crate::data::{self, Places};
 use crate::transport::HelperRunner;
 use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
 
-/// Told how many bytes of how many are done; `false` ends the work, which can be done again.
+/// A progress callback, given the bytes done and the total. Returning false interrupts the work, which
+/// can be repeated.
 pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
 
-/// What a replacement does on the target's node, whatever runs etcd there.
+/// Stops, configures and starts etcd on one node.
 ///
-/// Every call can be repeated: what is done already is left as it is.
+/// Every call can be repeated, and skips what is already done.
 #[async_trait(?Send)]
 pub trait MemberManager {
-    /// What and where, such as `container "etcd" on ssh://root@10.0.0.2`.
+    /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     fn place(&self) -> String;
 
-    /// From now on the work is that of another run: one that is taken over.
+    /// Switches to the ID of a run that is being taken over.
     fn work_for(&mut self, run: &str);
 
-    /// Looks: process, settings, data, locks, obstacles.
+    /// Inspects the process, its settings, its data and the locks.
     async fn observe(&self) -> Result<NodeView, NodeError>;
 
-    /// Forgets what was seen before: the next look is a fresh one.
+    /// Discards cached results, so that the next observation is current.
     fn look_afresh(&self);
 
-    /// The definition of the process as it is, and a script that makes it again by hand, before
-    /// and after the change.
+    /// The current definition of the process, with scripts that re-create it before and after the
+    /// change.
     async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError>;
 
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
@@ -56,11 +57,11 @@ pub trait MemberManager {
         }
     }
 
-    /// Takes lock file, run record and the hold on the database away again.
+    /// Removes the lock file and the run record, and unlocks the database.
     async fn release(&self) -> Result<(), NodeError>;
 
-    /// Keeps the process from starting by itself, stops it, sees it gone, and takes the exclusive
-    /// lock that etcd takes on its database.
+    /// Disables restarts, stops the process, waits until it has exited, and takes etcd's exclusive lock
+    /// on the database.
     async fn stop(&self) -> Result<(), NodeError>;
 
     /// Renames the member's data in place. Returns the old and new paths.
@@ -92,19 +93,19 @@ pub trait MemberManager {
         }
     }
 
-    /// Lets go of the database and writes the new definition; the old one is kept.
+    /// Unlocks the database and writes the new definition. The old definition is kept.
     async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError>;
 
-    /// Starts it, with the restart behaviour that was saved.
+    /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
-    /// Takes back what `write_start` did under this stamp, while the member is stopped. A service
-    /// needs nothing, because stopping it removes the new settings.
+    /// Reverts what `write_start` did under this stamp, while the member is stopped. A service needs
+    /// nothing, because stopping it removes the new settings.
     async fn undo_start(&self, _: &MemberDefinition, _stamp: &str) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Puts everything back as it was saved: definition, restart behaviour, running or not.
+    /// Restores the saved definition and restart policy, and starts the process if it was running.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
     /// The last lines of its log.
@@ -163,22 +164,15 @@ pub enum DataAccess {
 /// Steps that happen on the node, for [`MemberManager::commands`].
 #[derive(Clone, Copy, Debug)]
 pub enum NodeStep<'a> {
-    /// Save the definition.
     Save,
-    /// Stop.
     Stop,
-    /// Set the data aside under this stamp.
     SetAside {
-        /// What the view says of the data.
         view: &'a NodeView,
-        /// Stamp in the new names.
         stamp: &'a str,
     },
     /// Write the new definition and start it.
     Recreate {
-        /// The change.
         new: &'a NewStart,
-        /// Stamp in the old one's new name.
         stamp: &'a str,
     },
 }
@@ -186,31 +180,29 @@ pub enum NodeStep<'a> {
 /// Something that an earlier run set aside.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leftover {
-    /// What it is.
     pub kind: LeftoverKind,
-    /// What it is in words before its name, such as "the stopped container".
+    /// A description that precedes the name, such as "the stopped container".
     pub what: String,
-    /// Its name: a definition's, or a path on the node.
+    /// The name of a definition, or a path on the node.
     pub name: String,
     /// The path as the helper sees it; empty for a definition.
     pub inner_path: String,
 }
 
-/// Kinds of [`Leftover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LeftoverKind {
-    /// A process definition: a stopped container, a manifest.
+    /// A stopped container or a manifest.
     Definition,
-    /// A folder of a member's data.
+    /// A directory with a member's data.
     Data,
 }
 
-/// How the new start differs from the old one; all else stays.
+/// The settings that change when the member is started again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewStart {
     /// `--initial-cluster`; `--initial-cluster-state` becomes `existing` with it.
     pub initial_cluster: String,
-    /// Settings that must not come along, by flag name.
+    /// The flags to remove.
     pub removed: Vec<String>,
 }

@@ -6,11 +6,11 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::view::RuntimeState;
 
-/// Restarts as recent as this speak for a loop even while the process runs for a moment: a long
-/// walk over the database comes before each panic.
+/// A process with restarts this recent is crash-looping even if it is running, because etcd can scan its
+/// database for a long time before each panic.
 const WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
-/// What the process does by the runtime's word.
+/// The state according to the runtime alone.
 pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
     match process.state {
         ProcessState::Restarting => RuntimeState::CrashLooping,
@@ -26,7 +26,7 @@ pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
     }
 }
 
-/// It runs, and is not the first run: one ended so lately that how it ended counts.
+/// Whether the process is running, but exited so recently that the reason still matters.
 pub fn restarted_lately(process: &ProcessObservation, now: Timestamp) -> bool {
     let runs = matches!(process.state, ProcessState::Running | ProcessState::Unknown);
     runs && process.restart_count.unwrap_or(0) >= 1 && ended_lately(process, now)
@@ -38,7 +38,7 @@ fn ended_lately(process: &ProcessObservation, now: Timestamp) -> bool {
         .is_some_and(|at| now.duration_since(at) < WINDOW)
 }
 
-/// Evidence for the state, for a person.
+/// Describes the state for the user.
 pub fn runtime_text(process: &ProcessObservation) -> String {
     let mut text = process.state_text.clone();
     if let Some(count) = process.restart_count.filter(|count| *count > 0) {

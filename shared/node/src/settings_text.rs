@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd's `--config-file` edited for a new start, as text: comments, order and all other settings
-//! stay. What the edit made is read again and compared; where that differs in anything but what was
-//! wanted, nothing is changed.
+//! Edits etcd's `--config-file` as text, to keep its comments and order. The result is parsed again, and
+//! is rejected if anything else has changed.
 
 use serde_json::{Map, Value, json};
 
@@ -11,21 +10,14 @@ use super::NewStart;
 /// Why a config file cannot be changed safely.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotEditable {
-    /// It is no YAML mapping.
     #[error("it is not a YAML mapping: {why}")]
-    NotAMapping {
-        /// What the reader said.
-        why: String,
-    },
-    /// It is written in a way that a change of lines does not get right.
+    NotAMapping { why: String },
+    /// The file's layout cannot be edited line by line.
     #[error("it is written in a way that cannot be changed line by line")]
     NotByLines,
 }
 
-/// The text for the new start.
-///
-/// # Errors
-/// It cannot be changed safely.
+/// Returns the text with the new settings.
 pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
     let before = mapping(text)?;
     let mut wanted = before.clone();
@@ -42,7 +34,7 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
     if wanted == before {
         return Ok(text.to_owned());
     }
-    // JSON is YAML, too, and has no lines to keep.
+    // JSON is valid YAML, and has no comments to keep.
     if text.trim_start().starts_with('{') {
         let text = serde_json::to_string_pretty(&wanted).map_err(|_| NotEditable::NotByLines)?;
         return Ok(text + "\n");
@@ -51,7 +43,7 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
     let mut done = Vec::new();
     let mut drops = false;
     for line in text.lines() {
-        // What is indented or empty belongs to the entry above.
+        // An indented or empty line belongs to the entry above.
         let continues = line.starts_with([' ', '\t', '-']) || line.trim().is_empty();
         if continues {
             if !drops || line.trim().is_empty() {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What was observed on the target's node. Plain data.
+//! Plain data that describes a member's node.
 
 use diagnosis::model::{
     CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
@@ -8,60 +8,53 @@ use diagnosis::model::{
 use diagnosis::rules::bootstrap_ids;
 use serde::{Deserialize, Serialize};
 
-/// The script beside a journal that re-creates the member's process as it was.
+/// The script in a run's journal directory that re-creates the member's process as it was.
 pub const RESCUE_BEFORE: &str = "rescue-before.sh";
 /// The script that re-creates the process with its new settings.
 pub const RESCUE_AFTER: &str = "rescue-after.sh";
 
-/// Who holds a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
-    /// The run's id.
     pub run: String,
     /// `user@machine`, as that run wrote it.
     pub who: String,
-    /// When it began, RFC 3339.
+    /// The start of the run, in RFC 3339 format.
     pub since: String,
-    /// Tells the process that took it from every other one that works on the same run.
+    /// Distinguishes the process that took the lock from other processes of the same run.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub token: String,
 }
 
-/// What the node access says of the target's node.
+/// The result of inspecting a member's node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
-    /// What and where, such as `container "etcd" on ssh://root@10.0.0.2`.
+    /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
-    /// How a person does things there.
     pub words: NodeTerms,
-    /// What the process does by the runtime's word alone.
     pub runtime: RuntimeState,
-    /// Evidence for it: status text, exit code, restart count.
+    /// Details of the state: status text, exit code and restart count.
     pub runtime_text: String,
-    /// Whether it would be started again by itself (restart policy other than `no`).
+    /// Whether the runtime would restart the process.
     pub restarts_by_itself: bool,
-    /// The settings of etcd that the process has.
     pub settings: EtcdConfig,
-    /// Version of the etcd in the image, by its own `--version`.
+    /// The version of the etcd binary.
     pub etcd_version: Option<Version>,
-    /// The data.
     pub data: DataView,
-    /// The log line that a person should see: why it ended, where it does not run, or the fatal
-    /// end of the run before, where it was restarted lately.
+    /// The log line that explains why the process exited or recently restarted.
     pub last_words: Option<String>,
-    /// Who holds the lock file beside the data.
+    /// The holder of the lock file in the data directory.
     pub lock: Option<LockHolder>,
-    /// Things that forbid work on this node, each one sentence with its remedy.
     pub obstacles: Vec<Obstacle>,
     /// A process definition that an earlier run set aside and that can serve as the template.
     pub kept: Option<String>,
-    /// Whether the process of that name is there (and not only one that was set aside).
+    /// Whether the process's definition exists under its own name, and not only as one that was set
+    /// aside.
     pub has_current: bool,
-    /// Restart policy of the present process by the runtime's name for it.
+    /// The runtime's name for the restart policy.
     pub restart_policy: String,
-    /// Settings present that must never come along to a new start.
+    /// The current settings that must be removed for a new start.
     pub forbidden: Vec<String>,
-    /// The record of an unfinished run that lies beside the data.
+    /// The record of an unfinished run in the data directory.
     pub record: Option<RunRecord>,
     /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
     pub joins_itself: bool,
@@ -69,101 +62,92 @@ pub struct NodeView {
     pub notes: Vec<String>,
 }
 
-/// Words for a kind of node: what runs etcd there and how a person changes it.
+/// The wording of plans and remedies for one kind of node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeTerms {
     /// "container", "static pod".
     pub process: String,
-    /// How it gets another image.
+    /// How to change the image.
     pub change_image: String,
-    /// How a frozen one goes on.
+    /// How to resume a paused process.
     pub unfreeze: String,
-    /// How a member that is gone with its machine is joined again.
+    /// How to join a member whose definition is lost.
     pub missing: String,
-    /// How its certificates are made anew.
+    /// How to renew the certificates.
     pub certificates: String,
-    /// What helps where the node does not start it; empty where the tool itself does.
+    /// What to do if the node does not start the process. Empty if the tool starts it directly.
     pub not_started: String,
     /// How the new member is started, if its definition is not simply re-created.
     pub recreate: Option<String>,
 }
 
-/// By the runtime's word.
+/// The state of the process according to its runtime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RuntimeState {
-    /// Runs and has not been restarted lately.
+    /// Running, without repeated recent restarts.
     Running,
-    /// Is frozen.
     Paused,
-    /// Is restarting, or was restarted twice or more while we looked, or its last run ended in a
-    /// fatal signature.
+    /// Restarting, or restarted at least twice with a recent exit.
     CrashLooping,
-    /// Does not run.
     Stopped,
-    /// There is none.
     #[default]
     Absent,
 }
 
-/// The target's data on its node.
+/// The member's data on its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataView {
     /// `--data-dir`, as the process sees it.
     pub data_dir: String,
     /// A separate `--wal-dir`, as the process sees it.
     pub wal_dir: Option<String>,
-    /// What has to be set aside, as the node itself names it.
+    /// The node's paths of the directories to set aside.
     pub paths_on_node: Vec<String>,
-    /// Whether `member/` is there.
     pub member_present: bool,
     /// Whether the separate WAL is there and not empty.
     pub wal_present: bool,
-    /// Who the WAL says that it is; `None` where there is none or it cannot be read.
+    /// `None` if the WAL is missing or unreadable.
     pub identity: Option<WalIdentity>,
     /// Why the identity could not be read.
     pub identity_error: Option<String>,
-    /// Bytes that the data takes on disk.
     pub disk_bytes: u64,
-    /// Bytes free on its file system.
     pub free_bytes: u64,
     /// Bytes free on the file system of a separate WAL.
     pub wal_free_bytes: Option<u64>,
-    /// Size of the data's file system in bytes.
     pub total_bytes: u64,
-    /// Whether the data lies in the container's own layer: it then stays with the old definition.
+    /// Whether the data is in the container's own layer, in which case it stays with the old container.
     pub in_container_layer: bool,
-    /// Whether our helper holds etcd's exclusive lock on the database.
+    /// Whether a helper holds etcd's exclusive lock on the database.
     pub locked_by_us: bool,
     /// What earlier runs set aside here.
     pub set_aside: Vec<String>,
     /// Where the old data goes, with `--aside-dir`.
     #[serde(default)]
     pub aside: Option<AsideView>,
-    /// The certificates that it shows to others, as far as their files could be read.
+    /// etcd's own certificates, if their files are readable.
     #[serde(default)]
     pub certificates: Vec<OwnCertificate>,
 }
 
-/// What `--aside-dir` means for the data.
+/// The effect of `--aside-dir` on disk usage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AsideView {
-    /// The folder, as the node itself names it.
+    /// The directory's path on the node.
     pub folder: String,
-    /// Bytes that the copy takes there.
+    /// The size of the copy.
     pub takes_bytes: u64,
-    /// Bytes that are free on the data's file system when the original is removed.
+    /// The space that removing the original frees on the data's file system.
     pub frees_bytes: u64,
 }
 
-/// A certificate of etcd's own, by its file.
+/// One of etcd's own certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnCertificate {
     /// The setting that names the file: `cert-file`, `peer-cert-file`.
     pub setting: String,
     /// The file, as the helper sees it.
     pub path: String,
-    /// What it says.
     pub facts: CertificateFacts,
     /// The certificate and its intermediates, DER-encoded.
     pub chain: Vec<Vec<u8>>,
@@ -172,20 +156,15 @@ pub struct OwnCertificate {
 /// Identity recorded in the WAL's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalIdentity {
-    /// Member.
     pub member: MemberId,
-    /// Cluster.
     pub cluster: ClusterId,
 }
 
-/// Something about the node that forbids the work: found by the node access, shown as a refusal.
+/// A condition on the node that causes a refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Obstacle {
-    /// Id of the refusal.
     pub refusal: RefusalId,
-    /// One sentence.
     pub sentence: String,
-    /// What to do.
     pub remedy: String,
 }
 
@@ -201,8 +180,8 @@ impl LockHolder {
 }
 
 impl DataView {
-    /// Whether something that was set aside beside the data, under `since` or later, has yet to go to the
-    /// folder of `--aside-dir`. (Stamps sort by time.)
+    /// Whether data that was set aside under `since` or later still has to be moved to `--aside-dir`.
+    /// Stamps sort by time.
     pub fn waits_to_leave(&self, since: &str) -> bool {
         let is_of_run = |path: &String| {
             let stamp = path.rsplit_once(".before-").map(|(_, stamp)| stamp);
@@ -214,53 +193,48 @@ impl DataView {
 }
 
 impl NodeView {
-    /// The id of the cluster that a start with `new` and these settings would make.
+    /// The ID of the cluster that these settings would create with `--initial-cluster-state=new`.
     pub fn own_bootstrap_cluster(&self) -> Option<ClusterId> {
         bootstrap_ids(&self.settings).map(|ids| ids.cluster)
     }
 }
 
-/// What a node's definition was before.
+/// The definition of a member's process before the change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDefinition {
-    /// Its name.
     pub name: String,
-    /// Its id, where the runtime has one.
+    /// The ID, if the runtime assigns one.
     pub id: Option<String>,
-    /// The definition itself. It may hold secrets: it is written to the journal only.
+    /// The definition may contain secrets, so it must never be printed.
     pub definition: serde_json::Value,
-    /// A script that makes the process as it was.
+    /// A script that re-creates the process as it was.
     pub rescue_before: String,
-    /// A script that makes it as it will be.
+    /// A script that re-creates the process with the new settings.
     pub rescue_after: String,
-    /// Restart policy by name, where the runtime has one.
+    /// The name of the restart policy, if the runtime has one.
     pub restart_policy: String,
-    /// Its maximum retry count.
+    /// The policy's maximum retry count.
     pub restart_maximum: i64,
-    /// Whether it ran (or was restarting).
+    /// Whether the process was running or restarting.
     pub was_running: bool,
 }
 
-/// What lies beside the data for another person to resume.
+/// The file in the data directory from which another user can resume the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// Run id.
     pub run: String,
     /// `user@machine`.
     pub who: String,
-    /// When it began, RFC 3339.
+    /// The start of the run, in RFC 3339 format.
     pub since: String,
-    /// Member name.
     pub member: String,
-    /// Cluster id.
     pub cluster: String,
-    /// The entry to remove; `None` where it was gone or unstarted already.
+    /// The member to remove. `None` if it was already removed or had never started.
     pub old_id: Option<MemberId>,
-    /// Stamp in the names of what is set aside.
+    /// The stamp in the names of everything that the run sets aside.
     pub stamp: String,
-    /// The folder of the node where the old data goes, where one was named.
+    /// The value of `--aside-dir`.
     #[serde(default)]
     pub aside_dir: Option<String>,
-    /// The old definition.
     pub saved: MemberDefinition,
 }

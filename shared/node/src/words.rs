@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The words that etcd is started with: flags in a command, `ETCD_*` variables in an environment;
-//! the same for every kind of node.
+//! Edits the flags and `ETCD_*` variables that etcd is started with.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +8,8 @@ use diagnosis::model::EtcdConfig;
 
 use super::NewStart;
 
-/// Settings that must never come along to a new start: with `force-new-cluster` the member makes
-/// itself a cluster of one at its next restart; discovery would bootstrap again.
+/// Settings that must be removed for a new start. `force-new-cluster` would create a single-member
+/// cluster at the next restart, and discovery would bootstrap again.
 const FORBIDDEN: [&str; 8] = [
     "force-new-cluster",
     "discovery",
@@ -22,30 +21,24 @@ const FORBIDDEN: [&str; 8] = [
     "discovery-srv-name",
 ];
 
-/// etcd is started through a shell's command line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("etcd is started through a shell command, \"{word}\", which cannot be changed safely")]
 pub struct ShellCommand {
-    /// The beginning of the word.
+    /// The beginning of the script.
     pub word: String,
 }
 
-/// What etcd is started with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Words {
-    /// What takes the place of the image's entrypoint; empty where nothing does.
+    /// Overrides the image's entrypoint, unless it is empty.
     pub entrypoint: Vec<String>,
-    /// The words after it.
     pub command: Vec<String>,
     /// `NAME=value`.
     pub environment: Vec<String>,
 }
 
 impl Words {
-    /// Turns them into those of the new start; all else stays.
-    ///
-    /// # Errors
-    /// They are a shell's command line.
+    /// Applies the new settings. Fails if etcd is started by a shell script.
     pub fn change(&mut self, new: &NewStart) -> Result<(), ShellCommand> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let of_shell = script(&all);
@@ -70,7 +63,7 @@ impl Words {
         Ok(())
     }
 
-    /// Sets it where it stands, else adds it where the other settings stand.
+    /// Updates or adds a flag or variable.
     fn set(&mut self, flag: &str, value: &str) {
         let mut found = set(&mut self.entrypoint, flag, value);
         found |= set(&mut self.command, flag, value);
@@ -99,8 +92,7 @@ impl Words {
     }
 }
 
-/// The script behind a shell's `-c`, unless it hands the words after it on: etcd would not see what is
-/// added there.
+/// The script of `sh -c`, unless it passes its arguments on. Otherwise etcd would not see added flags.
 fn script<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
     let shell = words.iter().position(|word| {
@@ -117,7 +109,7 @@ fn script<'a>(words: &[&'a String]) -> Option<&'a String> {
     (!script.contains("$@") && !script.contains("$*")).then_some(*script)
 }
 
-/// Whether the settings already are those of the new start.
+/// Whether the settings are already those of the new start.
 pub fn is_new(settings: &BTreeMap<String, String>, new: &NewStart) -> bool {
     let parts = |text: &str| {
         let mut parts: Vec<String> = text.split(',').map(|part| part.trim().to_owned()).collect();
@@ -131,7 +123,7 @@ pub fn is_new(settings: &BTreeMap<String, String>, new: &NewStart) -> bool {
         && !FORBIDDEN.iter().any(|flag| is_set(settings, flag))
 }
 
-/// What is set and must never come along.
+/// The current settings that must be removed for a new start.
 pub fn forbidden(config: &EtcdConfig) -> Vec<String> {
     FORBIDDEN
         .iter()
@@ -140,14 +132,14 @@ pub fn forbidden(config: &EtcdConfig) -> Vec<String> {
         .collect()
 }
 
-/// Whether a forbidden setting is there with an effect.
+/// Whether a forbidden setting is present and has an effect.
 fn is_set(settings: &BTreeMap<String, String>, flag: &str) -> bool {
     settings.get(flag).is_some_and(|value| match flag {
         "force-new-cluster" => matches!(
             value.as_str(),
             "true" | "1" | "t" | "T" | "TRUE" | "True" | ""
         ),
-        // Has a default, `proxy`, and does nothing without the other discovery settings.
+        // This defaults to `proxy`, and has no effect without the other discovery settings.
         "discovery-fallback" => false,
         _ => !value.is_empty(),
     })
@@ -162,7 +154,7 @@ fn is_flag(word: &str) -> bool {
     word.starts_with('-') && word.len() > 1
 }
 
-/// The flag's name in a word such as `--name=a`, `-name` (Go's flags take one dash or two).
+/// Splits `--name=value` or `-name` into name and value. Go accepts one dash or two.
 pub(crate) fn flag_of(word: &str) -> Option<(&str, Option<&str>)> {
     let rest = word.strip_prefix("--").or_else(|| word.strip_prefix('-'))?;
     Some(match rest.split_once('=') {

@@ -8,11 +8,8 @@ use super::places::Places;
 use crate::NodeError;
 use crate::transport::{HelperRunner, check};
 
-/// Renames the member's data beside itself; returns the pairs (from, to), also of what an earlier
-/// life of the run had renamed already.
-///
-/// # Errors
-/// A rename failed.
+/// Renames the member's data in place. Returns the old and new paths, including those that an
+/// interrupted run had already renamed.
 pub async fn set_aside(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -50,10 +47,7 @@ pub async fn set_aside(
     Ok(done)
 }
 
-/// Removes one set-aside folder for good.
-///
-/// # Errors
-/// It is none, or cannot be removed.
+/// Permanently removes something that was set aside. The helper refuses any other path.
 pub async fn remove_aside(runner: &dyn HelperRunner, path: &str) -> Result<(), NodeError> {
     let lines = runner.run(&["remove-aside", path], None).await?;
     check(runner.place(), lines).map(drop)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The folder of `--aside-dir`, and whether the data can go there: found out before the member is
-//! removed.
+//! Checks that `--aside-dir` can take the data, before the member is removed.
 
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
@@ -10,30 +9,29 @@ use super::names;
 use super::places::{AsideDir, Places};
 use crate::view::{AsideView, Obstacle};
 
-/// Beside the data itself there has to be room for folders and for what a file system needs.
+/// Space for directories and file system metadata, in addition to the data.
 const MARGIN: u64 = 16_000_000;
 /// Files take whole blocks.
 const BLOCK: u64 = 4096;
 
 impl AsideDir {
-    /// The copy of what was set aside under this stamp, as the helper sees it.
+    /// The helper's path of the copy for this stamp.
     pub fn copy(&self, stamp: &str) -> String {
         format!("{}/{}", self.path, names::copy(stamp))
     }
 
-    /// What the node itself calls a path that the helper sees here.
+    /// Converts a helper's path in this directory to the path on the node.
     pub(crate) fn named_on_node(&self, path: &str) -> String {
         let rest = path.strip_prefix(&self.path).unwrap_or_default();
         format!("{}{rest}", self.on_node)
     }
 
-    /// Whether it is the data folder, or lies in it.
     pub(crate) fn is_inside_data(&self) -> bool {
         let rest = self.on_node.strip_prefix(&self.origin);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// What is asked about it.
+    /// The helper commands that inspect the directory.
     pub(super) fn questions<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
         [
             vec!["stat", &self.path],
@@ -42,7 +40,7 @@ impl AsideDir {
         ]
     }
 
-    /// Whether a line answers one of these.
+    /// Whether a line is the result of one of those commands.
     pub(super) fn is_meant(&self, line: &Outcome) -> bool {
         match line {
             Outcome::Stat(stat) => stat.path == self.path,
@@ -53,7 +51,7 @@ impl AsideDir {
         }
     }
 
-    /// Why the data cannot go there, by `answers`; `takes` bytes are to be copied from `device`.
+    /// Why `takes` bytes from `device` cannot be copied to the directory.
     fn fault(&self, answers: &[Outcome], device: Option<u64>, takes: u64) -> Option<Fault> {
         if self.is_inside_data() {
             return Some(("is in the data directory itself".to_owned(), ELSEWHERE));
@@ -75,7 +73,7 @@ impl AsideDir {
             Outcome::Space {
                 read_only: true, ..
             } => Some(("is on a file system that is mounted read-only".to_owned(), ELSEWHERE)),
-            // Nothing is left to go there, or it is under way and has taken its room already.
+            // Nothing is left to copy, or the copy has begun and already uses its space.
             Outcome::Space { .. } | Outcome::Probe { .. } if takes == 0 => None,
             Outcome::Space {
                 in_memory: true, ..
@@ -106,15 +104,15 @@ impl AsideDir {
     }
 }
 
-/// What is wrong with the folder, and what to do.
+/// A problem with the directory, and its remedy.
 type Fault = (String, &'static str);
 
 const ELSEWHERE: &str = "name a directory on another disk of the node";
 const MISSING: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
-/// What the folder and the data are like, and what forbids the copy. `lines` are about the data,
-/// `answers` about the folder.
+/// Returns the size of the copy and the obstacles to it. `lines` describe the data, and `answers`
+/// describe the directory.
 pub(super) fn judge(
     aside: &AsideDir,
     places: &Places,
@@ -161,7 +159,6 @@ pub(super) fn judge(
     (view, unfit.into_iter().chain(odd).collect())
 }
 
-/// The folder cannot take the data.
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::AsideDir,
@@ -170,13 +167,11 @@ pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     }
 }
 
-/// The folder is not there.
 pub fn missing(place: &str, folder: &str) -> Obstacle {
     unfit(place, folder, "is not there", MISSING)
 }
 
-/// Bytes that a copy takes: every byte of a file is written, also where the original has only set them
-/// aside (WAL segments) or has holes.
+/// The size of a copy. It is not sparse, even if the original has holes, as WAL segments do.
 fn takes(stat: &Stat) -> u64 {
     match stat.kind {
         Kind::File => stat.size_bytes.next_multiple_of(BLOCK),
@@ -184,10 +179,10 @@ fn takes(stat: &Stat) -> u64 {
     }
 }
 
-/// Why a copy would be something else, or the original could not be removed.
+/// Why a file cannot be copied faithfully, or cannot be removed afterwards.
 pub(super) fn uncopyable(stat: &Stat) -> Option<String> {
     let what = match stat.kind {
-        // The helper's reader puts this character where a name is no text.
+        // Invalid UTF-8 in the helper's output is replaced with this character.
         _ if stat.path.contains(char::REPLACEMENT_CHARACTER) => {
             "has a name that is not valid UTF-8"
         }

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--aside-dir`: what was set aside beside the data goes to another file system. It is copied, read back
-//! and compared; only then, by another call, the original is removed. Until that call nothing is
-//! different from data that was set aside and stays.
+//! Moves data that was set aside to `--aside-dir`, on another file system. One call copies and verifies
+//! it, and a second call removes the original.
 //!
-//! All of it is made of small requests that can be repeated: a large database takes longer than one may,
-//! and a person can stop in between.
+//! The work is split into small, repeatable requests, so that a large database does not exceed the
+//! request timeout and the user can interrupt it.
 
 use std::collections::BTreeMap;
 
@@ -18,25 +17,24 @@ use super::places::Places;
 use crate::transport::{HelperRunner, check};
 use crate::{Leftover, LeftoverKind, NodeError, Watch};
 
-/// Bytes that one request copies or compares: a slow disk does that, too, before a request is given up.
+/// The bytes that one request copies or compares. A slow disk must finish them within the timeout.
 const PART: u64 = 64 << 20;
-/// Characters of words in one request: an API server gets them in an URL.
+/// The total length of the arguments of one request.
 const WORDS: usize = 4000;
-/// The file in a copy that says where it came from.
+/// The file in a copy that names the data directory that it came from.
 const ORIGIN: &str = "origin";
 
-/// A folder that was set aside.
+/// A directory that was set aside.
 struct Load {
-    /// Where it is.
     from: String,
-    /// What it is called in the copy.
+    /// Its name in the copy.
     name: &'static str,
 }
 
 /// One command for the helper.
 struct Task {
     words: Vec<String>,
-    /// What it copies or compares.
+    /// The bytes that it copies or compares.
     bytes: u64,
 }
 
@@ -49,12 +47,12 @@ impl Task {
     }
 }
 
-/// Copies what was set aside under `since` or later, reads the copies back from their disk and compares
-/// them. Nothing is removed but an unfinished copy of an interrupted run. Returns the pairs (what was set
-/// aside, its copy as the node names it).
+/// Copies what was set aside under `since` or later, and verifies the copies by reading them back from
+/// disk. Only an unfinished copy of an interrupted run is removed. Returns the path of each original and
+/// the node's path of its copy.
 ///
 /// # Errors
-/// A copy failed or differs, another process holds the database, or `watch` wants an end.
+/// A copy fails or differs, another process has locked the database, or `watch` returns false.
 pub async fn copy_away(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -90,7 +88,7 @@ pub async fn copy_away(
             ));
         }
         if is_new {
-            // What an interrupted run had copied is not believed.
+            // A partial copy from an interrupted run is not trusted.
             let words = ["remove-aside", &target, "--", "mkdir", &target];
             check(runner.place(), runner.run(&words, None).await?)?;
             let note = format!("{target}/{ORIGIN}");
@@ -100,8 +98,8 @@ pub async fn copy_away(
             check(runner.place(), lines)?;
             make.append(&mut compare);
         }
-        // A whole copy has its name only after it was compared; what is left of the original is compared
-        // with it once more, for time has passed.
+        // A copy gets its final name only after it was verified. If it already has that name, verify it
+        // again, because either side may have changed.
         let tasks = if is_new { make } else { compare };
         work(runner, &tasks, watch).await?;
         if is_new {
@@ -112,11 +110,8 @@ pub async fn copy_away(
     Ok(copied)
 }
 
-/// Removes what [`copy_away`] has just copied or compared, file by file, under etcd's lock on its
-/// database, and nothing that came there since.
-///
-/// # Errors
-/// A file has no copy of its size, or cannot be removed; what is left is still there.
+/// Removes the files that [`copy_away`] has just verified, while holding etcd's database lock. It fails
+/// at a file that has no copy of the same size, and leaves the rest.
 pub async fn remove_copied(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -140,20 +135,17 @@ pub async fn remove_copied(
                 }
             }
         }
-        // The database last: its lock is held until then. And each folder after what was in it.
+        // Remove the database last, so that it stays locked, and each directory after its contents.
         files.sort_by_key(|(is_database, _)| *is_database);
         let files = files.into_iter().map(|(_, task)| task);
         let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
         work(runner, &tasks, &|_, _| true).await?;
     }
-    // The room of a file that is removed is free when nobody has it open any more.
+    // A removed file uses space until the lock holder closes it.
     runner.end_holder().await
 }
 
-/// The copies of this member's data that lie there, unfinished ones among them.
-///
-/// # Errors
-/// They could not be looked at.
+/// This member's copies in `--aside-dir`, including unfinished ones.
 pub async fn copies(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -171,7 +163,7 @@ pub async fn copies(
         if !names::is_copy(stat.path.rsplit('/').next().unwrap_or_default()) {
             continue;
         }
-        // Another member's of the same node may lie beside it.
+        // The directory may also hold copies of another member on the same node.
         let note = format!("{}/{ORIGIN}", stat.path);
         let words = ["read", &note, "--if-there"];
         let said = check(runner.place(), runner.run(&words, None).await?)?;
@@ -188,7 +180,7 @@ pub async fn copies(
     Ok(found)
 }
 
-/// Everything that this run has set aside beside the data, by its stamps.
+/// The directories that were set aside under `since` or later, by stamp.
 async fn loads(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -217,7 +209,7 @@ async fn loads(
     Ok(found)
 }
 
-/// What lies in a load, each folder before what is in it.
+/// Everything in the directory, with each subdirectory before its contents.
 async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, NodeError> {
     let words = ["tree", &load.from];
     let lines = check(runner.place(), runner.run(&words, None).await?)?;
@@ -243,7 +235,7 @@ async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, No
     Ok(found)
 }
 
-/// The tasks that copy a folder, and those that compare it.
+/// Appends the tasks that copy a directory to `make`, and those that verify it to `compare`.
 fn plan_copy(
     from: &str,
     to: &str,
@@ -278,11 +270,11 @@ fn plan_copy(
             }
         }
     }
-    // A folder's times change with what is made in it.
+    // Set attributes last, because creating a file changes its directory's times.
     make.extend(alike.into_iter().rev());
 }
 
-/// As many tasks as one request may have, again and again.
+/// Splits the tasks into requests.
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     let length = |task: &Task| -> usize { task.words.iter().map(|word| word.len() + 3).sum() };
     let mut found = Vec::new();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--aside-dir` on real files with the real helper program, cut off before and after each of its
-//! requests.
+//! Tests `--aside-dir` with real files and the real helper, interrupted before and after each request.
 
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
@@ -22,8 +21,8 @@ use crate::{NodeError, Watch};
 const STAMP: &str = "20261122T101530Z";
 const GOES_ON: Watch<'_> = &|_, _| true;
 
-/// The program, written once before anything is spawned: one that a forked child still has open for
-/// writing cannot be run.
+/// The binary is written before any process starts. It cannot be executed while a forked child has it
+/// open for writing.
 fn program() -> &'static Path {
     static PROGRAM: OnceLock<(tempfile::TempDir, PathBuf)> = OnceLock::new();
     let (_, path) = PROGRAM.get_or_init(|| {
@@ -39,7 +38,7 @@ fn program() -> &'static Path {
     path
 }
 
-/// When the tool dies.
+/// The request at which the tool is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Death {
     Before(usize),
@@ -47,7 +46,7 @@ enum Death {
     Never,
 }
 
-/// Runs the program here; its holder is a child of this test alone.
+/// Runs the helper locally. Its lock holder is a child process, so that other tests are not affected.
 struct TestRunner {
     content: String,
     death: Death,
@@ -126,11 +125,11 @@ impl HelperRunner for TestRunner {
     }
 }
 
-/// A member's data with a write-ahead log of its own, and a folder for its copy.
+/// A member with a separate WAL directory, and a directory for the copy.
 struct Scene {
     folder: tempfile::TempDir,
     places: Places,
-    /// What there was, by its path in the copy.
+    /// The original contents, by their path in the copy.
     files: Vec<(String, Vec<u8>)>,
 }
 
@@ -191,7 +190,7 @@ impl Scene {
         self.folder.path().join(name).to_str().unwrap().to_owned()
     }
 
-    /// The whole step, as it is taken.
+    /// Runs the complete set-aside step.
     async fn step(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
         set_aside(runner, &self.places, STAMP).await?;
         let copied = copy_away(runner, &self.places, STAMP, GOES_ON).await?;
@@ -203,7 +202,7 @@ impl Scene {
         self.path(&format!("there/etcd-before-{STAMP}/{name}"))
     }
 
-    /// Where an original is at the moment.
+    /// The current path of an original file.
     fn original(&self, name: &str) -> Option<PathBuf> {
         let (folder, rest) = name.split_once('/').unwrap();
         let places = [folder.to_owned(), format!("{folder}.before-{STAMP}")];
@@ -213,7 +212,7 @@ impl Scene {
         paths.find(|path| path.exists())
     }
 
-    /// Every file is whole where it was, or in a copy that has its final name.
+    /// Every file is intact, either in its original place or in a finished copy.
     fn assert_nothing_is_lost(&self, at: &str) {
         for (name, bytes) in &self.files {
             let path = self.original(name);
@@ -239,8 +238,7 @@ impl Scene {
     }
 }
 
-/// What the folder is asked is answered beside what is asked of the data, and neither is taken for the
-/// other.
+/// One request inspects both directories, and their results must not be confused.
 #[tokio::test]
 async fn a_folder_on_the_datas_own_disk_is_refused() {
     let mut scene = Scene::new();
@@ -280,7 +278,7 @@ async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
     );
     assert!(runner.holder.borrow().is_none(), "the room is free");
 
-    // It can be removed by its name, and another member's is not shown.
+    // The copy can be removed by name, and another member's copy is not listed.
     let found = copies(&runner, &scene.places).await.unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, format!("/mnt/b/etcd-before-{STAMP}"));
@@ -326,7 +324,7 @@ async fn a_copy_that_differs_costs_nothing_of_the_original() {
     assert!(error.contains("differs from its original"), "{error}");
     scene.assert_nothing_is_lost("differs");
 
-    // What has come there since the copy stays, too.
+    // A file that was created after the copy also stays.
     fs::remove_file(&copy).unwrap();
     let error = scene.step(&runner).await.unwrap_err().to_string();
     assert!(error.contains("No such file"), "{error}");

@@ -9,10 +9,7 @@ use crate::transport::{HelperRunner, check};
 use crate::view::LockHolder;
 use crate::{NodeError, RunRecord};
 
-/// Writes the lock file beside the data.
-///
-/// # Errors
-/// Another run's lies there (a refusal), or it cannot be written.
+/// Writes the lock file in the data directory. The lock file of another run causes a refusal.
 pub async fn write_lock(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -27,7 +24,7 @@ pub async fn write_lock(
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
     let theirs = read_lock(&bytes);
     if theirs.run == holder.run {
-        // An earlier life's: whoever takes the locks has made sure that it is over.
+        // An earlier process of this run left it. The caller has checked that that process has exited.
         let written = write(runner, places, names::LOCK_FILE, &content, false).await;
         return written.map(drop);
     }
@@ -44,7 +41,7 @@ pub async fn write_lock(
     ))))
 }
 
-/// Who wrote a lock file; one that cannot be read is still a lock.
+/// A lock file that cannot be parsed still counts as a lock.
 pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
     serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
@@ -54,10 +51,6 @@ pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
     })
 }
 
-/// Writes the run record beside the data.
-///
-/// # Errors
-/// It cannot be written.
 pub async fn write_record(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -69,10 +62,7 @@ pub async fn write_record(
         .map(drop)
 }
 
-/// Takes lock file and record away.
-///
-/// # Errors
-/// They are there and cannot be removed.
+/// Removes the lock file and the run record.
 pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
     let (lock, record) = (
         places.beside(names::LOCK_FILE),
@@ -83,8 +73,7 @@ pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), N
     check(runner.place(), lines).map(drop)
 }
 
-/// Whether it was written: with `new` an existing file is left as it is. A full disk is an error of its
-/// own.
+/// Returns false if `new` is set and the file already exists.
 async fn write(
     runner: &dyn HelperRunner,
     places: &Places,

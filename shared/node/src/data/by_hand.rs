@@ -5,7 +5,7 @@ use base::shell::quote;
 use super::names;
 use crate::view::DataView;
 
-/// What an operator would type on the node to set the data aside.
+/// The commands that set the data aside by hand.
 pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {
     let renamed = data.paths_on_node.iter().map(|path| {
         let to = names::aside(path, stamp);

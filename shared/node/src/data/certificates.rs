@@ -8,11 +8,11 @@ use rustls::pki_types::pem::PemObject as _;
 use super::places::Places;
 use crate::view::OwnCertificate;
 
-/// The certificates among the helper's lines; what cannot be read says nothing.
+/// The certificates in the helper's output. Unreadable ones are skipped.
 pub(super) fn found(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {
     let read = |(setting, path): &(String, String)| {
         let text = node_helper::read_content(lines, path)?;
-        // The first one is etcd's own, the rest lead to the CA.
+        // etcd's own certificate comes first, followed by the intermediates.
         let chain = CertificateDer::pem_slice_iter(&text).map_while(Result::ok);
         let chain: Vec<_> = chain.map(|der| der.to_vec()).collect();
         Some(OwnCertificate {

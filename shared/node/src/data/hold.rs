@@ -7,11 +7,8 @@ use super::places::Places;
 use crate::NodeError;
 use crate::transport::{HelperRunner, check};
 
-/// Takes the exclusive lock that etcd takes on its database, in a process that outlives this one;
-/// where there is no database there is nothing to hold.
-///
-/// # Errors
-/// Another process holds it (a refusal), or it could not be taken.
+/// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
+/// lock held by another process causes a refusal.
 pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
     if runner.holder_runs().await? {
         return Ok(());
@@ -19,11 +16,8 @@ pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), Node
     take(runner, &places.database()).await
 }
 
-/// The same on a database that was set aside. Who held it until now may have held another one: that is
-/// ended first.
-///
-/// # Errors
-/// As [`hold`].
+/// Locks a database that was set aside. The current holder is ended first, because it may have locked a
+/// different file.
 pub(super) async fn hold_aside(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
     runner.end_holder().await?;
     take(runner, database).await

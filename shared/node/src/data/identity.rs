@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Who a write-ahead log says that it is: the metadata record at the beginning of each segment.
+//! Reads the member and cluster IDs from the metadata record at the start of each WAL segment.
 //!
-//! A frame is 8 bytes little endian (low 56 bits: length of the record, top byte: padding) and a
-//! `walpb.Record`; the metadata record (type 1) holds `etcdserverpb.Metadata`
+//! A frame is 8 little-endian bytes (the record length in the low 56 bits, padding in the top byte) and
+//! a `walpb.Record`. The metadata record (type 1) holds `etcdserverpb.Metadata`
 //! (server/storage/wal/encoder.go, decoder.go; server/etcdserver/raft.go).
 
 use diagnosis::model::{ClusterId, MemberId};
@@ -29,14 +29,14 @@ struct Metadata {
     cluster_id: u64,
 }
 
-/// Reads the identity from the first bytes of a segment; `None` where they hold no metadata.
+/// Returns `None` if the first bytes of a segment contain no metadata.
 pub fn parse(mut bytes: &[u8]) -> Option<WalIdentity> {
-    // CRC, metadata, perhaps a snapshot: it is among the first records or damaged.
+    // In an intact segment, the metadata is one of the first records.
     for _ in 0..8 {
         let (head, rest) = bytes.split_first_chunk::<8>()?;
         let field = u64::from_le_bytes(*head);
         let length = usize::try_from(field & ((1 << 56) - 1)).ok()?;
-        // The top bit says that padding was written, the three low bits of that byte how much.
+        // The top bit indicates padding, and the three low bits of that byte give its length.
         let padding = if field >> 63 == 1 {
             usize::try_from(field >> 56 & 7).ok()?
         } else {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What is done with the files of a member, whatever runs etcd there: pure words for the helper
-//! program and readings of its lines. A kind of node brings only the [`HelperRunner`].
+//! Operations on a member's files, for every member manager. They build helper commands and interpret
+//! the output, and a [`HelperRunner`] runs them.
 //!
 //! [`HelperRunner`]: super::transport::HelperRunner
 

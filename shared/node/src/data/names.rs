@@ -1,33 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names of what the tool writes and keeps beside a member's data.
+//! The names of the files that the tool creates in a member's data directory.
 
 pub use containers::docker::recreate::is_stamp;
 
-/// File name of the lock beside the data.
 pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 
-/// File name of the run record beside the data.
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 
 /// The directory beside the data in which a recovery works. It is named like data that was set
 /// aside, so that `cleanup` finds it if the recovery's journal is lost.
 pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
 
-/// The name under which `path` is set aside.
 pub fn aside(path: &str, stamp: &str) -> String {
     format!("{}.before-{stamp}", path.trim_end_matches('/'))
 }
 
-/// What the folders of a member are called in a copy: those of [`Places::to_set_aside`], in that order.
-///
-/// [`Places::to_set_aside`]: super::Places::to_set_aside
+/// The names, in a copy, of the directories that `Places::to_set_aside` returns.
 pub(crate) const IN_COPY: [&str; 2] = ["member", "wal"];
 
-/// What the name of a copy ends with while it is not finished.
+/// The suffix of an unfinished copy.
 pub(crate) const PARTIAL: &str = ".partial";
 
-/// File name of the copy of what was set aside under a stamp.
 pub fn copy(stamp: &str) -> String {
     format!("etcd-before-{stamp}")
 }
@@ -38,13 +32,12 @@ pub fn is_copy(name: &str) -> bool {
     name.strip_prefix("etcd-before-").is_some_and(is_stamp)
 }
 
-/// The stamp under which `path` was set aside as `aside`; none where that is something else.
+/// The stamp in `aside`, if that is a name under which `path` was set aside.
 pub(crate) fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
     let stamp = aside.strip_prefix(path)?.strip_prefix(".before-")?;
     is_stamp(stamp).then_some(stamp)
 }
 
-/// Whether `name` (a file name) is `base` set aside.
 pub fn is_aside(name: &str, base: &str) -> bool {
     stamp_of(name, base).is_some()
 }

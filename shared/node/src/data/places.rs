@@ -4,10 +4,9 @@ use diagnosis::model::EtcdConfig;
 
 use super::tls_files;
 
-/// The settings that name what etcd shows to others; keys are never read.
+/// The settings that name etcd's certificates. Keys are never read.
 const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
 
-/// Setting and path of etcd's own certificates.
 fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
     SETTINGS
         .iter()
@@ -16,14 +15,14 @@ fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
         .collect()
 }
 
-/// The folder that `--aside-dir` names.
+/// The directory of `--aside-dir`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsideDir {
-    /// As the helper sees it.
+    /// The path that the helper uses.
     pub path: String,
-    /// As the node itself names it.
+    /// The path on the node.
     pub on_node: String,
-    /// The data folder, as the node itself names it: a copy says where it came from.
+    /// The path of the data directory on the node, which is recorded in each copy.
     pub origin: String,
 }
 
@@ -32,26 +31,24 @@ fn default_data_dir(config: &EtcdConfig) -> String {
     format!("{}.etcd", config.get("name").unwrap_or("default"))
 }
 
-/// Where etcd's files are, as the helper sees them: in a container made with the same mounts that
-/// is the path which etcd's own settings name; on the node itself it is the path on the node.
+/// The paths of etcd's files as the helper sees them. In a Docker container these are the paths in
+/// etcd's settings. Otherwise they are paths on the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
-    /// `--data-dir`.
     pub data_dir: String,
     /// Whether etcd's data directory is `data_dir/etcd` and is set aside whole, as on RKE2 and k3s.
     pub is_nested: bool,
-    /// A separate `--wal-dir`; none where the log lies inside `member/`, as it does by default.
+    /// `--wal-dir`, unless it is inside `member/`.
     pub wal_dir: Option<String>,
-    /// Setting and path of the certificates that etcd shows to others; never a key.
+    /// The setting and path of each of etcd's own certificates. Keys are never listed.
     pub certificates: Vec<(String, String)>,
     /// The certificates, keys and CA files that must exist. Only paths that the helper can see belong here.
     pub tls_files: Vec<String>,
-    /// The folder of `--aside-dir`.
     pub aside: Option<AsideDir>,
 }
 
 impl Places {
-    /// From etcd's settings; a relative folder lies in the working folder of the process.
+    /// Relative paths in the settings are resolved against `working_dir`.
     pub fn of(config: &EtcdConfig, working_dir: &str) -> Self {
         let absolute = |path: &str| {
             let path = path.trim_end_matches('/');
@@ -65,7 +62,7 @@ impl Places {
         let data_dir = absolute(&data.map_or_else(|| default_data_dir(config), str::to_owned));
         let member = format!("{data_dir}/member");
         let wal = config.get("wal-dir").filter(|path| !path.is_empty());
-        // One inside `member/` goes with it.
+        // A WAL inside `member/` is renamed with it.
         let is_separate =
             |path: &String| *path != member && !path.starts_with(&format!("{member}/"));
         Self {
@@ -91,17 +88,15 @@ impl Places {
         )
     }
 
-    /// A file of ours beside the data.
+    /// The path of an entry in the data directory.
     pub fn beside(&self, name: &str) -> String {
         format!("{}/{name}", self.data_dir)
     }
 
-    /// The database.
     pub fn database(&self) -> String {
         self.inside(&self.member(), "snap/db")
     }
 
-    /// The folder of the write-ahead log.
     pub fn wal(&self) -> String {
         self.wal_dir
             .clone()
@@ -115,7 +110,7 @@ impl Places {
             .collect()
     }
 
-    /// Names the data folder by another path that leads to it, and a WAL inside it with it.
+    /// Changes the path of the data directory, and of a WAL inside it, to an equivalent one.
     pub(crate) fn move_data_dir(&mut self, to: String) {
         let inside = format!("{}/", self.data_dir);
         if let Some(wal) = &mut self.wal_dir
@@ -126,7 +121,6 @@ impl Places {
         self.data_dir = to;
     }
 
-    /// The folder above a separate WAL.
     pub(crate) fn wal_parent(&self) -> Option<String> {
         let wal = self.wal_dir.as_deref()?;
         let parent = wal.rsplit_once('/').map_or("/", |(parent, _)| parent);

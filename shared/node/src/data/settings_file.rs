@@ -6,11 +6,8 @@ use super::names;
 use crate::NodeError;
 use crate::transport::{HelperRunner, check};
 
-/// Replaces etcd's config file by `text`: the old one is kept beside it, the new one is written
-/// beside and moved in, with the old one's owner and mode. Returns where the old one is kept.
-///
-/// # Errors
-/// It is no regular file, or the old one could not be kept or the new one not written.
+/// Atomically replaces etcd's config file with `text`, keeping its owner and mode. Returns the path of
+/// the backup.
 pub async fn replace_settings_file(
     runner: &dyn HelperRunner,
     path: &str,
@@ -36,9 +33,10 @@ pub async fn replace_settings_file(
             why: format!("\"{path}\" is not a regular file"),
         });
     }
-    // An interrupted run kept the first one already; that is the one as it was before.
+    // If an interrupted run made a backup, that one has the original content.
     if kind_of(&kept) == Some(Kind::Absent) {
-        // Beside and moved in, as the new one: half a copy would be taken for the whole one later.
+        // The backup is also written atomically, so that a partial one is never mistaken for the
+        // original.
         let words = ["write", &kept, "--from", path, "--like", path, "--new"];
         let lines = runner.run(&words, None).await?;
         check(runner.place(), lines)?;

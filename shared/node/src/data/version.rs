@@ -4,12 +4,12 @@ use diagnosis::model::Version;
 
 use crate::transport::HelperRunner;
 
-/// What `etcd --version` of the image says; `None` where it could not be told.
+/// Runs `etcd --version` in the image.
 pub async fn etcd_version(runner: &dyn HelperRunner, program: &str) -> Option<Version> {
     version_in(&runner.program_version(program).await.ok()?)
 }
 
-/// The version that etcd says in its log at each start: the last one.
+/// The version that etcd logged at its latest start.
 pub fn logged_version(lines: &[String]) -> Option<Version> {
     lines.iter().rev().find_map(|line| {
         let after = |mark: &str| line.split_once(mark).map(|(_, rest)| rest);
@@ -20,7 +20,7 @@ pub fn logged_version(lines: &[String]) -> Option<Version> {
     })
 }
 
-/// `3.5.21` of `registry.k8s.io/etcd:3.5.21-0`, an image that is etcd's by its name.
+/// The version in the tag of an image named `etcd`, such as `registry.k8s.io/etcd:3.5.21-0`.
 pub fn tagged_version(image: &str) -> Option<Version> {
     let (image, _) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = image.rsplit('/').next()?.split_once(':')?;
@@ -28,7 +28,6 @@ pub fn tagged_version(image: &str) -> Option<Version> {
     (name == "etcd").then(|| version.parse().ok())?
 }
 
-/// `etcd Version: 3.4.23` in what `etcd --version` prints.
 fn version_in(text: &str) -> Option<Version> {
     text.lines()
         .find_map(|line| line.trim().strip_prefix("etcd Version:"))

@@ -6,37 +6,36 @@ use serde_json::Value;
 use super::names;
 use crate::transport::docker::names as helper_names;
 
-/// How many containers are asked about at the same time.
+/// The number of containers that are inspected concurrently.
 const AT_ONCE: usize = 8;
 
 /// The containers of an engine that matter for one member.
 #[derive(Clone, Debug, Default)]
 pub struct Containers {
-    /// The inspect of the container that has the member's name now.
+    /// Inspect data of the container that has the member's name.
     pub current: Option<Value>,
-    /// The inspect of the newest one that an earlier run set aside.
+    /// Inspect data of the newest container that a run set aside.
     pub kept: Option<Value>,
-    /// Name of that one.
     pub kept_name: Option<String>,
-    /// Names of all that earlier runs set aside.
+    /// The names of all containers that runs set aside.
     pub all_kept: Vec<String>,
-    /// Id of the container of ours that holds the database's lock, where it runs.
+    /// The ID of the running container that holds the database lock.
     pub holder: Option<String>,
-    /// The same, not running any more.
+    /// The ID of a lock holder that has exited.
     pub holder_ended: Option<String>,
     /// Names of other containers that refer to the current one, and how.
     pub referring: Vec<String>,
 }
 
 impl Containers {
-    /// The definition to work from: the present one, else the one set aside.
+    /// The container that a new one is based on.
     pub fn template(&self) -> Option<&Value> {
         self.current.as_ref().or(self.kept.as_ref())
     }
 }
 
-/// Looks at the containers of the engine; at every other one's references to this one only
-/// `with_references`.
+/// Finds the member's containers. With `with_references`, it also inspects all others for references to
+/// the current one.
 pub async fn look(
     engine: &Engine,
     name: &str,
@@ -87,7 +86,7 @@ pub async fn look(
     }
     if let Some(current) = found.current.as_ref().filter(|_| with_references) {
         let id = current["Id"].as_str().unwrap_or_default().to_owned();
-        // A node of Kubernetes has dozens, and each answer takes its way.
+        // A Kubernetes node has dozens of containers, and each costs a round trip.
         for some in others.chunks(AT_ONCE) {
             let asked = some.iter().map(|(_, other_id)| inspect(engine, other_id));
             let inspects = futures_util::future::try_join_all(asked).await?;
@@ -101,7 +100,7 @@ pub async fn look(
     Ok(found)
 }
 
-/// A container that vanished between list and inspect is no error.
+/// Returns `None` for a container that was removed after it was listed.
 async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError> {
     match engine.inspect_container(id).await {
         Ok(value) => Ok(Some(value)),
@@ -110,7 +109,7 @@ async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError
     }
 }
 
-/// How `other` refers to the container `name`/`id`; by id only where it is the present one's.
+/// How `other` refers to the container with this name or ID.
 fn refers(other: &Value, name: &str, id: &str) -> Option<&'static str> {
     let host = &other["HostConfig"];
     let is_it = |value: &str| {

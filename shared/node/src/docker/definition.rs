@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A member's container as `docker-inspect-run` would make it again, with etcd's words changed.
+//! Builds the request that re-creates a member's container, as `docker-inspect-run` does, with new etcd
+//! settings.
 
 use containers::inspect::{Request, Source, StartWords, set_start_words, start_words};
 use serde_json::Value;
@@ -11,31 +12,21 @@ use crate::words::{ShellCommand, Words};
 /// Why a definition cannot be changed safely.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotEditable {
-    /// etcd is started through a shell's command line.
     #[error(transparent)]
     ShellCommand(#[from] ShellCommand),
-    /// Inspect data without what a create request needs.
+    /// The inspect data lacks a field that a create request needs.
     #[error("the container's inspect has no \"{key}\"")]
-    Incomplete {
-        /// The missing key.
-        key: &'static str,
-    },
+    Incomplete { key: &'static str },
 }
 
-/// What makes the container again, with the change applied.
-///
-/// # Errors
-/// The definition is not one that can be changed.
+/// The request that re-creates the container with the new settings.
 pub fn request(source: &Source, new: &NewStart) -> Result<Request, NotEditable> {
     let mut source = source.clone();
     edit(&mut source, new)?;
     request_unchanged(&source)
 }
 
-/// What makes the container again as it is; its anonymous volumes come along by name.
-///
-/// # Errors
-/// The inspect is not whole.
+/// The request that re-creates the container unchanged. Anonymous volumes are reused by name.
 pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
     whole(&source.container)?;
     let mut request = Request::from_source(source);
@@ -43,10 +34,7 @@ pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable>
     Ok(request)
 }
 
-/// Whether a container, by its inspect alone, can be made again with other words.
-///
-/// # Errors
-/// The definition is not one that can be changed.
+/// Checks from the inspect data alone that the container can be re-created with new settings.
 pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
     whole(inspect)?;
     let mut source = Source {
@@ -200,7 +188,7 @@ mod tests {
         data.container["Mounts"] = json!([{ "Type": "volume", "Name": "abc", "Source": "/x", "Destination": "/d", "RW": true }]);
         assert_eq!(body(&data)["HostConfig"]["Binds"], json!(["abc:/d"]));
 
-        // A path is kept as it was typed, and the engine mounts at the cleaned one.
+        // Inspect data has the path as it was typed, but the engine mounts at the normalised path.
         let config = json!({ "Cmd": ["etcd"], "Env": [], "Volumes": { "/d/": {}, "/e": {} } });
         let mut data = source(config);
         data.container["HostConfig"] = json!({
@@ -274,13 +262,14 @@ mod tests {
         };
         let made = body(&data);
         assert_eq!(made["Entrypoint"], Value::Null);
-        // A name alone takes away what the image sets: left out, the engine would give it again.
+        // A name without a value unsets the image's variable. If it were omitted, the engine would set
+        // it again.
         assert_eq!(made["Env"], json!(["ETCD_FORCE_NEW_CLUSTER"]));
         let again = request_unchanged(&data).unwrap().body(true);
         assert_eq!(again["Env"], json!(["ETCD_DISCOVERY=x"]));
         assert_eq!(again["Image"], "etcd:3");
 
-        // The name leads to another image by now: another etcd must not come by itself.
+        // The tag now names another image, and the etcd version must not change with it.
         data.image = Some(json!({ "Id": "sha256:1", "RepoTags": [], "Config": {} }));
         data.container["Image"] = json!("sha256:1");
         data.image_now = Some("sha256:2".to_owned());

@@ -12,17 +12,15 @@ use super::names;
 use super::node::DockerNode;
 use crate::{MemberManager, NodeKind, NodeRequest};
 
-/// A call of an engine that takes longer is stuck.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Members in containers of Docker engines.
 pub struct Docker;
 
 #[async_trait(?Send)]
 impl NodeKind for Docker {
     fn is_for(&self, request: &NodeRequest<'_>) -> bool {
         request.process.is_some_and(|process| {
-            // A kubelet would make its container again at once, from the pod's manifest.
+            // The kubelet would immediately re-create a pod's container.
             process.kind == ProcessKind::DockerContainer && !process.name.starts_with("k8s_")
         })
     }
@@ -32,14 +30,13 @@ impl NodeKind for Docker {
             .process
             .ok_or_else(|| ShownError::failed("there is no container to open"))?;
         let engine = engine_of(request.settings, process).await?;
-        // A container that an earlier run set aside stands for the name that it had.
+        // A container that was set aside is identified by its original name.
         let container = names::base(&process.name);
         let node = DockerNode::new(engine, container, request);
         Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
-    /// Every engine that was asked answers, and one of them has no etcd container: that is the
-    /// target's, and the container is gone.
+    /// If every engine responds and one has no etcd container, the target's container was deleted.
     fn missing(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
         let (named, engines) = (request.named, &request.observation.access.without_process);
         let is_empty = |note: &String| note.contains("has no etcd container");
@@ -47,7 +44,7 @@ impl NodeKind for Docker {
         if request.process.is_some() || !engines.iter().all(is_empty) {
             return None;
         }
-        // A list that no majority stands behind is no ground for removing anything.
+        // Never advise a removal based on a member list that no quorum has confirmed.
         let is_current = request.observation.has_current_list();
         let remedy = if !is_current {
             "do not remove, replace or wipe anything until a majority of the members responds"
@@ -67,7 +64,6 @@ impl NodeKind for Docker {
     }
 }
 
-/// The engine that a process was seen on.
 async fn engine_of(
     settings: &Settings,
     process: &ProcessObservation,

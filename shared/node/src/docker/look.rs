@@ -14,13 +14,13 @@ use crate::runtime::{restarted_lately, runtime, runtime_text};
 use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
 use crate::words::forbidden;
 
-/// Lines of the log that are looked through for last words.
+/// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 600;
 
-/// Lines that hold the end of the run before the one that began a moment ago.
+/// Enough log lines to include the previous exit of a process that has just restarted.
 const TWO_RUNS_LINES: u32 = 1000;
 
-/// Looking; nothing is changed but a probe file that comes and goes.
+/// Inspection. It writes only a temporary file.
 impl DockerNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let found = self.containers().await?;
@@ -159,7 +159,7 @@ impl DockerNode {
             if let Some(path) = inside {
                 seen.obstacles.push(data::mount_inside(&self.name(), &path));
             }
-            // The container's own mounts tell it also where the kernel (before 5.8) does not.
+            // Before Linux 5.8, only Docker reports mount points.
             let mut renamed = places.to_set_aside().into_iter();
             let is_told = |seen: &data::Seen| {
                 let mut obstacles = seen.obstacles.iter();
@@ -180,8 +180,8 @@ impl DockerNode {
         Ok(seen)
     }
 
-    /// Looks, and where that fails looks without the folder of `--aside-dir`: an engine makes no container
-    /// with a folder that is missing. Where it is the one at fault, it is named.
+    /// If the inspection fails, repeats it without `--aside-dir` to find out whether that is the cause.
+    /// An engine does not create a container that mounts a missing directory.
     async fn look_without_aside(
         &self,
         places: &Places,
@@ -203,7 +203,6 @@ impl DockerNode {
         Ok(seen)
     }
 
-    /// What `etcd --version` of the same image says; `None` where it could not be told.
     async fn etcd_version(&self, inspect: &Value) -> Option<Version> {
         if let Some(known) = self.cache.borrow().version {
             return known;
@@ -215,7 +214,7 @@ impl DockerNode {
         version
     }
 
-    /// The line that says why it ended: the panic's or fatal one, else the last.
+    /// The log line that explains the exit: a panic or fatal line, or else the last line.
     async fn last_words(&self, inspect: &Value, since: Option<Timestamp>) -> Option<String> {
         let id = inspect["Id"].as_str()?;
         let lines = self.engine.logs_tail(id, LOG_LINES, None).await.ok()?;
@@ -223,7 +222,7 @@ impl DockerNode {
         last_words(lines.map(|line| line.text.as_str()))
     }
 
-    /// The fatal line with which the run before this one ended, if it ended so.
+    /// The fatal line before the latest restart, if there is one.
     async fn fatal_line(&self, inspect: &Value, ended: Option<Timestamp>) -> Option<String> {
         let id = inspect["Id"].as_str()?;
         let lines = self.engine.logs_tail(id, TWO_RUNS_LINES, None).await.ok()?;

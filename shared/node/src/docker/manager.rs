@@ -29,10 +29,10 @@ use crate::{
     NodeError, NodeStep,
 };
 
-/// How long a container may take to be gone after its kill.
+/// How long a container may take to exit after it was killed.
 const STOP_DEADLINE: Duration = Duration::from_secs(120);
 
-/// A helper container is started within seconds after it was made.
+/// A helper container that has not started this long after its creation is abandoned.
 const FORGOTTEN_SECONDS: i64 = 3600;
 
 #[async_trait(?Send)]
@@ -64,7 +64,7 @@ impl MemberManager for DockerNode {
         let unchanged = definition::request_unchanged(&source);
         let before = unchanged.map_err(|error| self.unexpected(error))?;
         let after = if has_file {
-            // The container stays as it is; its settings stand in the file.
+            // The settings are in the config file, so the container does not change.
             before.clone()
         } else {
             definition::request(&source, new).map_err(|error| self.unexpected(error))?
@@ -113,13 +113,13 @@ impl MemberManager for DockerNode {
     async fn stop(&self) -> Result<(), NodeError> {
         let template = self.template().await?;
         self.forget();
-        // What was mounted or moved on the node since the first look is seen from here on: the folders
-        // are mounted anew, while the stop takes its time.
+        // A new helper container sees anything that was mounted or moved since the first inspection. It
+        // starts while etcd is stopping.
         self.connections.close_all();
         let runner = self.runner(&template).await?;
         let ready = async {
             if let Some(runner) = &runner {
-                // What fails here fails again, and is told, when the first thing is asked.
+                // The first request reports any failure.
                 let _ = runner.prepare().await;
             }
         };
@@ -143,8 +143,8 @@ impl MemberManager for DockerNode {
             .template()
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let process = process_from_inspect(template, self.engine.host());
-        // Data in the container's own layer goes with it: one that this run has not made is never the new one,
-        // however right its settings are.
+        // If the data is in the container's own layer, only a container that this run created is free of
+        // it, even if another one has the right settings.
         let all = mounts::mounts(&whole.inspect);
         let has_own_data = mounts::of_places(&all, &whole.places).is_empty();
         let is_made = !has_own_data
@@ -155,10 +155,10 @@ impl MemberManager for DockerNode {
             return Ok(());
         }
         if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
-            // Renamed it would run on, beside the new one and on the same ports.
+            // After a rename it would keep running, on the same ports as the new one.
             return Err(self.unexpected("someone has started the stopped container again"));
         }
-        // Before anything is touched: what it needs may not be there.
+        // Build the request first, so that nothing has changed if that fails.
         let source = self.source_of(template).await?;
         let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &found.current {
@@ -233,7 +233,8 @@ impl MemberManager for DockerNode {
             }
             self.start(saved).await
         } else {
-            // As it was found, which is not as it was long before: a rollback may have disarmed it.
+            // Restore the policy that the container had when the run began. An earlier rollback may have
+            // disabled restarts.
             let current = self.engine.inspect_container(id).await?;
             Ok(
                 ensure_restart_policy(&self.engine, &current, restart_policy(&saved.definition))
@@ -320,22 +321,22 @@ impl MemberManager for DockerNode {
 }
 
 impl DockerNode {
-    /// A container with its image's data and the engine's facts, as far as they are there.
+    /// A container's inspect data, with what is available about its image and the engine.
     async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
         let id = inspect["Id"].as_str().unwrap_or_default();
         Ok(self.engine.source(id).await?)
     }
 
-    /// Keeps the container from starting by itself, stops it and sees it gone.
+    /// Disables restarts, stops the container and waits until it has exited.
     async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
         if let Some(current) = &template.containers.current {
             let id = template.current_id().unwrap_or_default();
             let comes_back = restarts(restart_policy(current).0);
             if comes_back {
-                // An engine declines this for a container between two lives (moby: "cannot update a
-                // stopped container"); after the stop it must work.
+                // An engine rejects this between two restarts (moby: "cannot update a stopped
+                // container"), so it is repeated after the stop.
                 let asked = self.engine.set_restart_policy(id, "no", 0).await;
-                // podman 4 answers so to a path that it does not know.
+                // This is how podman 4 responds to an unknown API path.
                 if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = asked {
                     return Err(self.unexpected(
                         "this engine cannot change a restart policy, so a stopped container could come back (podman 5 can)",
@@ -362,8 +363,8 @@ impl DockerNode {
         Ok(())
     }
 
-    /// Removes helper containers that a kill left behind; they hold nothing. Another run's may be at
-    /// work, unless it was made long ago and still has not begun.
+    /// Removes helper containers that killed processes left behind. Those of other runs may be in use,
+    /// so they are removed only if they were created long ago and never started.
     async fn sweep(&self) -> Result<(), NodeError> {
         let filter = ListFilter {
             all: true,
@@ -391,10 +392,10 @@ impl DockerNode {
     }
 }
 
-/// Whether a stop that an earlier life asked for may be under way: it is up, and kept from starting by
-/// itself already. A start would change nothing, and the stop would end it a moment later.
+/// Whether an interrupted run may still be stopping the container: it is running, with restarts
+/// disabled. Starting it would have no effect, and it would exit a moment later.
 fn may_be_stopping(current: &Value, saved: &MemberDefinition) -> bool {
-    // A paused one goes on before it is stopped.
+    // A paused container is unpaused before it is stopped.
     current["State"]["Running"].as_bool() == Some(true)
         && current["State"]["Paused"].as_bool() != Some(true)
         && !restarts(restart_policy(current).0)

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::data::Places;
 
-/// A mount of a container, as its inspect lists it under `Mounts`.
+/// An entry of `Mounts` in a container's inspect data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
     /// `bind`, `volume`, `tmpfs`.
@@ -15,13 +15,11 @@ pub struct Mount {
     pub source: String,
     /// Path in the container.
     pub destination: String,
-    /// Whether it can be written.
     pub writable: bool,
-    /// The folder of a volume that is mounted instead of the whole (Docker 26 and later), else empty.
+    /// The mounted subdirectory of a volume (Docker 26 and later), or empty.
     pub subpath: String,
 }
 
-/// All mounts of a container.
 pub fn mounts(inspect: &Value) -> Vec<Mount> {
     let list = inspect["Mounts"].as_array().into_iter().flatten();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -33,7 +31,7 @@ pub fn mounts(inspect: &Value) -> Vec<Mount> {
         writable: mount["RW"].as_bool().unwrap_or(false),
         subpath: subpath(inspect, &mount["Destination"]),
     });
-    // `--tmpfs` is in the wish alone (moby, daemon/inspect.go lists mount points only).
+    // `--tmpfs` appears only in `HostConfig` (moby, daemon/inspect.go).
     let in_memory = inspect["HostConfig"]["Tmpfs"].as_object();
     let in_memory = in_memory.into_iter().flatten().map(|(folder, _)| Mount {
         kind: "tmpfs".to_owned(),
@@ -46,7 +44,7 @@ pub fn mounts(inspect: &Value) -> Vec<Mount> {
     listed.chain(in_memory).collect()
 }
 
-/// Of the volume at `target`; the list of mounts does not have it.
+/// Only `HostConfig` has the subpath of the volume at `target`.
 fn subpath(inspect: &Value, target: &Value) -> String {
     let mut wished = inspect["HostConfig"]["Mounts"]
         .as_array()
@@ -57,7 +55,7 @@ fn subpath(inspect: &Value, target: &Value) -> String {
     subpath.unwrap_or_default().trim_matches('/').to_owned()
 }
 
-/// The mount that `path` lies on: the one with the longest destination above it.
+/// The innermost mount that contains `path`.
 pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
     mounts
         .iter()
@@ -65,12 +63,11 @@ pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
         .max_by_key(|mount| mount.destination.len())
 }
 
-/// The mounts that a member's files lie on, each once; none where they are in the container's own
-/// layer.
+/// The distinct mounts that contain the member's data. Empty if it is in the container's own layer.
 pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
     let mut found: Vec<&Mount> = Vec::new();
     for path in places.to_set_aside() {
-        // A mount at the path itself must be seen as a mount point: its parent's is needed.
+        // The parent is mounted too, so that the helper can detect a mount point at the path itself.
         for candidate in [places.data_dir.clone(), path] {
             if let Some(mount) = covering(mounts, &candidate)
                 && !found.contains(&mount)
@@ -82,20 +79,19 @@ pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mou
     found
 }
 
-/// Where the folder of `--aside-dir` is mounted in the helper's container.
+/// The mount point of `--aside-dir` in the helper container.
 pub(crate) const ASIDE: &str = "/.kubectl-etcd-aside";
 
 /// The mount through which the helper sees a file of the container, if there is one.
 pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) -> Option<&'a Mount> {
     covering(mounts, path)
         .filter(|mount| matches!(mount.kind.as_str(), "bind" | "volume"))
-        // Seen there it would look like a part of the data on another file system.
+        // A mount inside the data directory would look like data on another file system.
         .filter(|mount| !mount.is_inside(data_dir))
 }
 
-/// What the helper sees: the data's mounts, those that etcd's TLS files lie on, to be read only, and
-/// the folder of `--aside-dir`.
-/// Always the same, so that one helper container serves every look and every effect.
+/// The helper's mounts: the data, the TLS files (read-only) and `--aside-dir`. They are the same for
+/// every request, so that one helper container is enough.
 pub fn requests(mounts: &[Mount], needed: &[&Mount], places: &Places) -> Vec<Value> {
     let mut seen = needed.to_vec();
     let mut requests: Vec<Value> = needed.iter().map(|mount| mount.request()).collect();
@@ -111,7 +107,7 @@ pub fn requests(mounts: &[Mount], needed: &[&Mount], places: &Places) -> Vec<Val
         }
     }
     if let Some(aside) = &places.aside {
-        // As an entry of `Mounts`: one that is missing is an error and is never made.
+        // With `Mounts`, a missing directory is an error and is never created.
         let (from, to) = (&aside.on_node, &aside.path);
         requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
     }
@@ -127,8 +123,7 @@ pub fn is_below(path: &str, folder: &str) -> bool {
 }
 
 impl Mount {
-    /// As an entry of `HostConfig.Mounts`: unlike with `Binds`, a missing folder is an error and
-    /// is never created.
+    /// An entry of `HostConfig.Mounts`. Unlike `Binds`, it never creates a missing directory.
     pub fn request(&self) -> Value {
         let source = if self.kind == "volume" {
             &self.name
@@ -139,7 +134,7 @@ impl Mount {
             "Type": self.kind, "Source": source, "Target": self.destination
         });
         if self.kind == "volume" {
-            // An empty one must not be filled from the image.
+            // An empty volume must not be filled from the image.
             request["VolumeOptions"] = json!({ "NoCopy": true });
             if !self.subpath.is_empty() {
                 request["VolumeOptions"]["Subpath"] = json!(self.subpath);
@@ -148,18 +143,16 @@ impl Mount {
         request
     }
 
-    /// Whether it is mounted somewhere below `folder`.
     pub(crate) fn is_inside(&self, folder: &str) -> bool {
         is_below(&self.destination, folder)
             && self.destination.trim_end_matches('/') != folder.trim_end_matches('/')
     }
 
-    /// Whether it is mounted at this very path.
     pub fn is_at(&self, path: &str) -> bool {
         self.destination.trim_end_matches('/') == path.trim_end_matches('/')
     }
 
-    /// `path` (in the container) as the node itself sees it.
+    /// Converts a path in the container to the path on the node.
     pub fn on_node(&self, path: &str) -> String {
         let rest = path
             .strip_prefix(self.destination.trim_end_matches('/'))

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names of the containers that the tool makes or keeps.
+//! The names of containers that were set aside.
 
 pub use containers::docker::recreate::kept_name as kept;
 use containers::docker::recreate::parse_kept;
 
-/// The name for the old container. An interrupted run may have used the usual one: `all_kept` are the names that
-/// are taken.
+/// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
+/// `now`.
 pub(crate) fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
     let name = kept(container, stamp);
     if all_kept.contains(&name) {
@@ -15,12 +15,12 @@ pub(crate) fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: 
     name
 }
 
-/// Whether `name` is one under which a container `container` is kept.
+/// Whether `name` is a name under which `container` was set aside.
 pub fn is_kept(name: &str, container: &str) -> bool {
     base(name) == container && name != container
 }
 
-/// The name that a kept container had; any other name as it is.
+/// The original name of a container that was set aside. Other names are returned unchanged.
 pub fn base(name: &str) -> &str {
     parse_kept(name)
         .and_then(|(base, _)| name.get(..base.len()))
@@ -31,7 +31,7 @@ pub fn base(name: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// Made again, interrupted, and made again because the member list has changed.
+    /// An interrupted run re-creates the container a second time if the member list has changed.
     #[test]
     fn a_second_container_of_one_run_does_not_want_the_first_ones_name() {
         let (stamp, now) = ("20261122T101530Z", "20261122T111530Z");

@@ -16,36 +16,33 @@ use crate::transport::Connections;
 use crate::transport::docker::{DockerRunner, HelperContainer};
 use crate::{NewStart, NodeError, NodeRequest, settings_text};
 
-/// One member in a container of one engine.
 pub struct DockerNode {
     pub(super) engine: Engine,
-    /// The container's name; it stays with the member through all re-creations.
+    /// The container's name, which stays the same when it is re-created.
     pub(super) container: String,
     pub(super) run: String,
     helper: HelperSource,
-    /// The folder of `--aside-dir`.
     aside_dir: Option<String>,
     pub(super) connections: Connections<HelperContainer>,
     pub(super) cache: RefCell<Cache>,
 }
 
-/// What needs a helper container to be known, and changes only by our own effects.
+/// Results that are slow to obtain and that only this process changes.
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<Seen>,
     pub(super) referring: Option<Vec<String>>,
     pub(super) version: Option<Option<Version>>,
-    /// Where on the node etcd's config file lies, for commands to show.
+    /// The node's path of etcd's config file. This and the next two fields are for printed commands.
     pub(super) settings_file: Option<String>,
-    /// How the container is restarted, as `docker update` takes it, for commands to show.
+    /// The restart policy, in the syntax of `docker update`.
     pub(super) restart: Option<String>,
-    /// Settings of a new start that the container does not have yet, for commands to show.
+    /// The settings for joining that the container does not have yet.
     pub(super) lacking: Vec<&'static str>,
     program: Option<Result<Vec<u8>, String>>,
 }
 
 impl DockerNode {
-    /// The container `container` (its name) of `engine`, as it is opened.
     pub fn new(engine: Engine, container: &str, request: &NodeRequest<'_>) -> Self {
         Self {
             engine,
@@ -69,7 +66,7 @@ impl DockerNode {
         }
     }
 
-    /// Forgets what was seen of the data: something was done to it.
+    /// Discards the cached inspection of the data. Call it whenever the data changes.
     pub(super) fn forget(&self) {
         self.cache.borrow_mut().data = None;
     }
@@ -84,7 +81,6 @@ impl DockerNode {
         Ok(found)
     }
 
-    /// The containers, the definition to work from, and where its etcd's files are.
     pub(super) async fn template(&self) -> Result<Template, NodeError> {
         let containers = self.containers().await?;
         let inspect = containers
@@ -126,7 +122,7 @@ impl DockerNode {
         }
     }
 
-    /// The helper program for this node's architecture.
+    /// The helper binary for the node's architecture.
     pub(super) async fn program(&self) -> Result<Vec<u8>, String> {
         if let Some(known) = &self.cache.borrow().program {
             return known.clone();
@@ -140,7 +136,7 @@ impl DockerNode {
         program
     }
 
-    /// A runner that reaches the data of `template`; `None` where it lies in the container's own layer.
+    /// A runner that can access the data, or `None` if the data is in the container's own layer.
     pub(super) async fn runner(
         &self,
         template: &Template,
@@ -178,7 +174,7 @@ impl DockerNode {
         }
     }
 
-    /// Writes the new start's settings into the file; the old one is kept beside it.
+    /// Writes the new settings to the config file, and keeps a backup.
     pub(super) async fn write_settings(
         &self,
         template: &Template,
@@ -202,22 +198,18 @@ impl DockerNode {
     }
 }
 
-/// What a member's container is made again from.
+/// Everything that is needed to re-create a member's container.
 pub(super) struct Template {
-    /// All containers that matter.
     pub(super) containers: Containers,
-    /// The inspect of the present container, else of the one that was set aside.
+    /// Inspect data of the current container, or else of the one that was set aside.
     pub(super) inspect: Value,
-    /// etcd's settings in it.
     pub(super) config: EtcdConfig,
-    /// The config file that they stand in, where there is one; or why it cannot be read.
+    /// etcd's config file, if it has one, or the reason why it cannot be read.
     pub(super) file: Option<Result<SettingsFile, String>>,
-    /// Where etcd's files are.
     pub(super) places: Places,
 }
 
 impl Template {
-    /// The present container's id.
     pub(super) fn current_id(&self) -> Option<&str> {
         self.containers.current.as_ref()?["Id"].as_str()
     }

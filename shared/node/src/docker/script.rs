@@ -9,7 +9,7 @@ use crate::data::names::aside;
 use crate::data::set_aside_by_hand;
 use crate::{NewStart, NodeStep};
 
-/// A script that makes a container by hand exactly as the create request says; it needs `curl`.
+/// A script that sends the create request with `curl`.
 pub fn create(container: &str, request: &Request, all_networks: bool) -> String {
     let create = post(
         &format!("containers/create?name={container}"),
@@ -35,7 +35,7 @@ pub fn create(container: &str, request: &Request, all_networks: bool) -> String 
     )
 }
 
-/// A call of the engine. JSON in one line can hold no line that equals the end mark.
+/// The JSON is on one line, so it cannot contain the here-document's delimiter.
 fn post(path: &str, body: &Value) -> String {
     format!(
         "curl --fail --silent --show-error \\\n\
@@ -47,22 +47,19 @@ fn post(path: &str, body: &Value) -> String {
     )
 }
 
-/// What an operator would type, all of it at one machine.
+/// The commands that an operator would run, all from one machine.
 pub struct Typed<'a> {
-    /// The container's name.
     pub container: &'a str,
-    /// The engine's address.
     pub host: &'a str,
-    /// Where on the node etcd's config file lies, where it has one.
+    /// The node's path of etcd's config file.
     pub settings_file: Option<&'a str>,
-    /// How the container is restarted, as `docker update` takes it; none where it is not.
+    /// The restart policy, in the syntax of `docker update`.
     pub restart: Option<&'a str>,
-    /// Settings of a new start that it does not have yet.
+    /// The settings for joining that the container does not have yet.
     pub lacking: &'a [&'static str],
 }
 
 impl Typed<'_> {
-    /// The commands of one step.
     pub fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let container = self.container;
         let docker = format!("docker -H {}", quote(self.host));
@@ -85,7 +82,7 @@ impl Typed<'_> {
                 if self.settings_file.is_some() {
                     commands.push(format!("{docker} start {name}"));
                 }
-                // It was taken away for the stop, and a container made from that one has none, either.
+                // The stop disabled restarts, and the new container inherits that.
                 let restart = self.restart;
                 let restart = restart.map(|how| format!("{docker} update --restart={how} {name}"));
                 commands.extend(restart);
@@ -125,7 +122,7 @@ impl Typed<'_> {
             ("initial-cluster", &new.initial_cluster),
         ] {
             let set = if self.lacking.contains(&flag) {
-                // An argument that is nowhere cannot be changed, only said in the environment.
+                // A flag that does not exist cannot be edited, so it is set in the environment.
                 let variable = flag.to_uppercase().replace('-', "_");
                 format!(" --set-env ETCD_{variable}={}", quote(value))
             } else {
@@ -142,7 +139,7 @@ impl Typed<'_> {
         ]
     }
 
-    /// What works on the node's own files: typed where the other commands are it must not touch that machine's.
+    /// Wraps a command on the node's files, so that it does not act on the operator's own machine.
     fn on_node(&self, command: &str) -> String {
         let host = self.host;
         if host.starts_with("ssh://") {
@@ -160,7 +157,7 @@ mod tests {
     use super::*;
     use crate::view::NodeView;
 
-    /// Pasted together, they must do on the node what the tool does.
+    /// Run in sequence, the commands must have the same effect as the tool.
     #[test]
     fn what_is_typed_by_hand_leaves_a_container_that_comes_back_after_a_reboot() {
         let new = NewStart {

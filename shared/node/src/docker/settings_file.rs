@@ -11,21 +11,18 @@ use super::mounts;
 use crate::view::Obstacle;
 use crate::{NewStart, settings_text};
 
-/// More than anybody's settings are.
 const LIMIT_BYTES: u64 = 1 << 20;
-/// Where the folder of the file is mounted in the helper's container.
+/// The mount point of the file's directory in the helper container.
 const AT: &str = "/.kubectl-etcd-settings";
 
-/// A config file and what stands in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SettingsFile {
     /// Its path in the container.
     pub(super) path: String,
-    /// Its path on the node; none where it lies in the container's own layer.
+    /// Its path on the node, unless it is in the container's own layer.
     pub(super) on_node: Option<String>,
-    /// What is mounted to change it: `HostConfig.Mounts`' entry, and its path below that.
+    /// The entry of `HostConfig.Mounts` that gives the helper access, and the file's path there.
     pub(super) mount: Option<(Value, String)>,
-    /// Its content.
     pub(super) text: String,
 }
 
@@ -61,8 +58,8 @@ impl SettingsFile {
     }
 }
 
-/// The folder that the file lies in is needed, to move a new one in: that of a single mounted file
-/// is its folder on the node.
+/// An atomic replacement needs the file's directory. If only the file is mounted, that is its directory
+/// on the node.
 fn reachable(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     match mount.kind.as_str() {
         "bind" => {
@@ -77,7 +74,7 @@ fn reachable(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     }
 }
 
-/// The settings as etcd reads them: with a file neither flags nor environment count.
+/// The effective settings. With a config file, etcd ignores flags and the environment.
 pub(super) fn settings(
     config: EtcdConfig,
     file: Option<&Result<SettingsFile, String>>,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Takes back the new definition of a container whose member never served.
+//! Reverts the new definition of a container whose member never served.
 
 use node_helper::{Kind, Outcome};
 

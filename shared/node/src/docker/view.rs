@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::containers::Containers;
 use crate::view::{NodeTerms, Obstacle};
 
-/// How a person does things to a container.
+/// The Docker-specific wording of remedies.
 pub fn words(container: &str) -> NodeTerms {
     NodeTerms {
         process: "container".to_owned(),
@@ -33,7 +33,6 @@ pub fn restart(inspect: &Value) -> String {
     }
 }
 
-/// What the containers themselves forbid.
 pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
@@ -91,8 +90,8 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     found
 }
 
-/// Whether a client may hold it, which would see it end and make its own again: `docker run` without
-/// `--detach` attaches to it. kubespray's unit does so 15 s after the end
+/// Whether a client may be attached that would re-create the container when it exits, as with `docker
+/// run` without `--detach`. kubespray's unit does that after 15 s
 /// (roles/etcd/templates/etcd-docker.service.j2).
 fn is_held(inspect: &Value, now: Timestamp) -> bool {
     const COMES_BACK: SignedDuration = SignedDuration::from_secs(30);
@@ -104,7 +103,7 @@ fn is_held(inspect: &Value, now: Timestamp) -> bool {
         && (lives || ended.is_some_and(|at| now.duration_since(at).abs() < COMES_BACK))
 }
 
-/// The program that is etcd in this container.
+/// The etcd binary in this container.
 pub(crate) fn etcd_program(inspect: &Value) -> String {
     let is_etcd = |word: &str| word.rsplit('/').next() == Some("etcd");
     let path = inspect["Path"].as_str().unwrap_or_default();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The manifest of the new start: the old one's text with as few lines changed as can be.
+//! Edits a manifest for the new start, changing as few lines as possible.
 
 use serde_json::{Value, json};
 
@@ -8,15 +8,12 @@ use super::manifest::Manifest;
 use crate::NewStart;
 use crate::words::{ShellCommand, Words, flag_of};
 
-/// The text of the manifest with the change applied; comments and order stay where the command is
-/// written as a list of lines, which is how kubeadm writes it.
-///
-/// # Errors
-/// etcd is started through a shell's command line.
+/// Returns the manifest with the new settings. Comments and order are kept if the command has one
+/// argument on each line, as kubeadm writes it.
 pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellCommand> {
     let before = manifest.words();
     let mut after = before.clone();
-    // Without arguments of its own the command holds every word, and new ones belong there.
+    // If there is no `args`, new flags belong in `command`.
     let one_list = before.command.is_empty();
     if one_list {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
@@ -37,12 +34,12 @@ pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellComma
     {
         return Ok(text);
     }
-    // Written in another style: the same as data. JSON is YAML.
+    // Any other style is rewritten as JSON, which is valid YAML.
     let wanted = wanted.unwrap_or_default();
     Ok(format!("{wanted:#}\n"))
 }
 
-/// The manifest's data with these words.
+/// The parsed manifest with this command line.
 fn with_words(mut value: Value, manifest: &Manifest, words: &Words) -> Value {
     let containers = value
         .pointer_mut("/spec/containers")
@@ -85,8 +82,7 @@ fn with_words(mut value: Value, manifest: &Manifest, words: &Words) -> Value {
     value
 }
 
-/// The text with the block of lines that are these words rewritten; `None` where there is no such
-/// block.
+/// Replaces the consecutive list items `before` with `after`. Returns `None` if they are not found.
 fn by_lines(text: &str, before: &[String], after: &[String]) -> Option<String> {
     let lines: Vec<&str> = text.lines().collect();
     let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| item(line)).collect();
@@ -113,7 +109,7 @@ fn by_lines(text: &str, before: &[String], after: &[String]) -> Option<String> {
     Some(made.join("\n") + "\n")
 }
 
-/// Indentation and content of a line that is a list's item.
+/// The indentation and content of a list item.
 fn item(line: &str) -> Option<(&str, &str)> {
     let rest = line.trim_start();
     let indent = line.get(..line.len() - rest.len())?;
@@ -129,7 +125,7 @@ fn same_flag(a: &str, b: &str) -> bool {
     }
 }
 
-/// A word as YAML reads it back.
+/// Quotes an argument for YAML if necessary.
 fn scalar(word: &str) -> String {
     let plain = word.starts_with("--")
         && word
@@ -176,7 +172,7 @@ mod tests {
              - --initial-cluster-state=existing\n",
         );
         assert_eq!(of(&text), wanted);
-        // Once more nothing is left to change.
+        // A second edit changes nothing.
         assert_eq!(of(&wanted), wanted);
     }
 

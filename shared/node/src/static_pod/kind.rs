@@ -30,7 +30,7 @@ use base::retry::Retry;
 
 /// The namespace of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";
-/// How long a kubelet that has just been started may say that its node is not ready yet.
+/// How long a kubelet that has just started may report its node as NotReady.
 const JUST_STARTED_SECONDS: u32 = 15;
 
 /// Members in static pods that kubeadm made.
@@ -65,7 +65,7 @@ impl NodeKind for StaticPod {
         let target = KubeTarget::load(&kubernetes_selection(request.settings)).await?;
         let seen = request.observation.kubernetes.as_ref();
         if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
-            // Two sites may have all names and addresses in common.
+            // Two clusters can have the same node names and addresses.
             return Err(ShownError::failed(format!(
                     "the members were checked through {}, and the kubeconfig leads to {} now",
                     seen.server, target.server
@@ -108,8 +108,8 @@ fn on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     Some(StaticPodNode::new(&name, runner, watch, request.aside_dir))
 }
 
-/// The Node object of the target: by what its pod says, by its name, or by its peer address; the
-/// pod and the member's entry may both be gone.
+/// Finds the target's Node by its pod, its peer address or its name. The pod and the member entry may
+/// both be gone.
 fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
     let nodes = &request.observation.kubernetes.as_ref()?.nodes;
     let by_name = |name: &str| nodes.iter().find(|node| node.name == name);
@@ -129,7 +129,7 @@ fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
         .or_else(|| by_name(request.named))
 }
 
-/// A helper pod is a write, which etcd refuses while anybody's NOSPACE alarm stands.
+/// Creating a helper pod is a write, which etcd rejects while any member has a NOSPACE alarm.
 fn no_writes(request: &NodeRequest<'_>) -> Option<Refusal> {
     let members = request.observation.members.iter();
     let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
@@ -142,8 +142,8 @@ fn no_writes(request: &NodeRequest<'_>) -> Option<Refusal> {
     Some(refusal.with([Commands(request.observation).health_command()]))
 }
 
-/// The node's status, where it is ready. A kubelet that has just been started says for some seconds that it is
-/// not; one that is silent is nothing to wait for.
+/// Returns the status of a Ready node. It waits briefly for a kubelet that has just started, but not for
+/// one that does not report at all.
 async fn ready_node(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
@@ -188,7 +188,7 @@ async fn open(
             ShownError::refused(why)
                 .hinted("pass a helper for that architecture with `--helper-binary FILE`")
         })?;
-    // What killed runs have left; the next run tries again where this one may not.
+    // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
     let _ = remove_ended(&target, NAMESPACE).await;
     let seen = request.observation.kubernetes.as_ref();
     let watch = MirrorPod {
@@ -209,7 +209,7 @@ async fn open(
         .clone()
         .or_else(|| mirror.as_ref()?.image().map(str::to_owned))
         .or_else(|| request.process?.image.clone())
-        // Its pod is gone: the other control-plane nodes run the same.
+        // The pod is gone, but the other control-plane nodes run the same image.
         .or_else(|| {
             others
                 .filter_map(|m| m.process.as_ref()?.image.clone())

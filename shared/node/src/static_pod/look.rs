@@ -16,13 +16,13 @@ use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
 use crate::words::forbidden;
 use crate::{NewStart, NodeError};
 
-/// Lines that hold the end of the run before the one that began a moment ago.
+/// Enough log lines to include the previous exit of a process that has just restarted.
 const TWO_RUNS_LINES: u32 = 1000;
 
-/// Lines of the log that are looked through for last words.
+/// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 60;
 
-/// Looking; nothing is changed but a probe file that comes and goes.
+/// Inspection. It writes only a temporary file.
 impl StaticPodNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
@@ -40,7 +40,8 @@ impl StaticPodNode {
             last_words: None,
             lock: None,
             obstacles: manifests.obstacles.clone(),
-            // One that an earlier replacement left may be years old: no ground for a start.
+            // A manifest from an earlier replacement may be years old, so it is never offered as a
+            // template.
             kept: None,
             has_current: manifests.current().is_some(),
             restart_policy: String::new(),
@@ -89,7 +90,7 @@ impl StaticPodNode {
             && let Ok(lines) = self
                 .watch
                 .log(match view.runtime {
-                    // The stack of a fault in a memory map is long.
+                    // A SIGBUS prints a long stack trace.
                     RuntimeState::CrashLooping => TWO_RUNS_LINES,
                     _ => LOG_LINES,
                 })
@@ -114,7 +115,7 @@ impl StaticPodNode {
         Ok(seen)
     }
 
-    /// What the plan is made from: the first look's.
+    /// Remembers the manifest of the first inspection, on which the plan is based.
     fn note_planned(&self, text: &str) {
         let mut cache = self.cache.borrow_mut();
         cache.planned.get_or_insert_with(|| text.to_owned());
@@ -124,7 +125,7 @@ impl StaticPodNode {
         if let Some(known) = self.cache.borrow().version {
             return known;
         }
-        // The helper may run in another image, which would tell its own.
+        // With `--helper-image`, the helper's image may contain a different etcd.
         let helpers = self.runner.image();
         let is_own = helpers.is_none_or(|image| template.image() == Some(image));
         let told = if is_own {
@@ -136,20 +137,20 @@ impl StaticPodNode {
             Some(_) => told,
             None => data::logged_version(&self.watch.version_lines().await),
         };
-        // Its first lines may have been rotated away.
+        // The start of the log may have been rotated away.
         let version = logged.or_else(|| data::tagged_version(template.image()?));
-        // A pod that was made a moment ago may not have said it yet.
+        // A new pod may not have logged its version yet, so a failure is not cached.
         self.cache.borrow_mut().version = version.map(Some);
         version
     }
 }
 
-/// What it does, by the manifests and by the pod that is seen.
+/// The state of the member according to its manifests and its pod.
 fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
     let is_wanted = !manifests.of_kubelet.is_empty();
     match pod.map(|pod| &pod.process) {
         Some(process) if is_wanted => (runtime(process, Timestamp::now()), runtime_text(process)),
-        // Its end is a matter of seconds, unless the kubelet does not look.
+        // The pod exits within seconds, unless the kubelet is stuck.
         Some(process) if process.state == ProcessState::Running => (
             RuntimeState::Running,
             format!("{}, without a manifest", process.state_text),
@@ -202,8 +203,8 @@ fn words() -> NodeTerms {
              `kubeadm join --control-plane`",
             names::of_kubelet(names::FILE)
         ),
-        // `kubeadm certs renew` copies the names of the old one, and `init phase certs` leaves what is
-        // there (kubernetes cmd/kubeadm/app/phases/certs).
+        // `kubeadm certs renew` reuses the names in the old certificate, and `init phase certs` keeps
+        // existing files (kubernetes cmd/kubeadm/app/phases/certs).
         certificates: "If the certificates have only expired, renew them on the node:\n  \
                 kubeadm certs renew etcd-server\n  kubeadm certs renew etcd-peer\n\
                 If their names are wrong, move server.* and peer.* out of /etc/kubernetes/pki/etcd and \
@@ -211,8 +212,8 @@ fn words() -> NodeTerms {
                 `--config FILE` and set `localAPIEndpoint.advertiseAddress` there.\n  \
                 kubeadm init phase certs etcd-server\n  kubeadm init phase certs etcd-peer"
             .to_owned(),
-        // A kubelet from 1.22 on holds a new static pod back until the old one has ended for it, which it
-        // does not look after before it has heard from its API server (kubernetes#116880).
+        // Since 1.22, a kubelet starts a static pod only after it has cleaned up the old one, which it
+        // does not do until it has reached its API server (kubernetes#116880).
         not_started: "check that the node's kubelet is running; if it is waiting for its API server, run `systemctl restart kubelet`"
             .to_owned(),
     }

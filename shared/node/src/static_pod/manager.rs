@@ -23,12 +23,11 @@ use crate::{
 };
 use base::stop_flag::StopFlag;
 
-/// A kubelet looks at once, or every 20 s where it cannot watch the folder; the pod has 30 s to end.
+/// A kubelet that cannot watch its directory polls it every 20 s, and the pod then has 30 s to exit.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
 const READY_DEADLINE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(500);
-/// A pod that is no longer seen has ended: whatever holds its database for longer than this is another
-/// process.
+/// If the database is still locked this long after the pod disappeared, another process holds the lock.
 const LETS_GO: Duration = Duration::from_secs(20);
 
 #[async_trait(?Send)]
@@ -37,8 +36,8 @@ impl MemberManager for StaticPodNode {
         self.name()
     }
 
-    /// The helper pods keep the name of the run that they were made for; those that the other run's
-    /// earlier life left are removed with its locks.
+    /// Helper pods of this process keep their label. Those of the run that is taken over are removed by
+    /// `release`.
     fn work_for(&mut self, run: &str) {
         self.watch.work_for(run);
     }
@@ -119,12 +118,12 @@ impl MemberManager for StaticPodNode {
         data::hold(self.runner.as_ref(), &on_node.places).await
     }
 
-    /// Writes the new manifest beside the kubelet's folder and keeps the old one for good.
+    /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
     async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
         let found = self.manifests().await?;
         let mut current = found.of_kubelet.iter().map(|(_, manifest)| manifest);
         if current.any(|manifest| !is_new(&manifest.config().flags, new)) {
-            // While the lock is held it cannot open the data.
+            // Keep the database locked, so that this pod cannot open it.
             return Err(self.put_in_meanwhile());
         }
         self.runner.end_holder().await?;
@@ -136,7 +135,7 @@ impl MemberManager for StaticPodNode {
             }
             return Err(self.put_in_meanwhile());
         }
-        // What an earlier replacement left there may have an old image and old flags.
+        // A manifest that an earlier replacement staged may have an old image and old flags.
         let wanted = manifests.stopped.as_ref();
         let wanted = wanted.and_then(|stopped| changed(stopped, new).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
@@ -167,14 +166,15 @@ impl MemberManager for StaticPodNode {
         self.keep_old(&manifests, stamp).await
     }
 
-    /// Moves the new manifest in, or the stopped one where there is no new one.
+    /// Moves the staged manifest into the kubelet's directory, or else the stopped one.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.end_holder().await?;
         self.forget();
         let manifests = self.manifests().await?;
         if let Some((_, current)) = manifests.of_kubelet.first() {
-            // Moved in already; unless the new one still waits: then it is somebody else's, and would start
-            // with the old settings and no data, as a cluster of its own.
+            // The move is already done, unless a different manifest is still staged. In that case
+            // someone else added this one, and with the old settings and no data it would create a new
+            // cluster.
             let waits = |staged: &Manifest| staged.config() != current.config();
             return if manifests.staged.as_ref().is_some_and(waits) {
                 Err(self.put_in_meanwhile())
@@ -322,7 +322,7 @@ impl StaticPodNode {
         )
     }
 
-    /// Waits until the pod is gone and nothing holds the database any more.
+    /// Waits until the pod is gone and the database is unlocked.
     async fn see_gone(&self, places: &Places) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
@@ -337,7 +337,7 @@ impl StaticPodNode {
                     || self.is_free(&database).await?
                     || self.runner.holder_runs().await?
                 {
-                    // Where it is another process's, `hold` names it.
+                    // If another process holds the lock, `lock_database` reports it.
                     return Ok(());
                 }
             }
@@ -355,7 +355,7 @@ impl StaticPodNode {
         ))
     }
 
-    /// Whether nobody holds the database, or there is none.
+    /// Whether the database is unlocked or missing.
     async fn is_free(&self, database: &str) -> Result<bool, NodeError> {
         let lines = self.runner.run(&["stat", database], None).await?;
         let is_absent =

@@ -10,57 +10,50 @@ use crate::words::Words;
 /// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// The text as it lies on the node; empty for what the API shows of it.
+    /// The file's content. Empty for a mirror pod.
     pub text: String,
     pod: Pod,
     etcd: EtcdPod,
 }
 
-/// Where etcd's files are on the node.
+/// The paths of etcd's files on the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnNode {
-    /// By their paths on the node.
     pub places: Places,
-    /// The folders of the node that have to be at hand for them.
+    /// The directories that a helper pod must mount.
     pub folders: Vec<String>,
 }
 
-/// Why the files are not at hand on the node.
+/// A path in the pod is not on a hostPath volume.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{path}\" is not in a directory of the node that the pod mounts")]
 pub struct NotOnNode {
-    /// The path in the pod.
     pub path: String,
 }
 
 impl Manifest {
-    /// Reads a manifest; `None` where it is no pod that runs etcd.
+    /// Returns `None` unless the text defines a pod that runs etcd.
     pub fn parse(text: &str) -> Option<Self> {
         Self::of(pod_from_yaml(text)?, text.to_owned())
     }
 
-    /// A pod as the API shows it.
     pub fn of(pod: Pod, text: String) -> Option<Self> {
         let etcd = etcd_pod(&pod)?;
         Some(Self { text, pod, etcd })
     }
 
-    /// The pod as a process.
     pub fn etcd(&self) -> &EtcdPod {
         &self.etcd
     }
 
-    /// etcd's settings.
     pub fn config(&self) -> &EtcdConfig {
         &self.etcd.process.config
     }
 
-    /// The image.
     pub fn image(&self) -> Option<&str> {
         self.etcd.process.image.as_deref()
     }
 
-    /// The words that etcd is started with.
     pub fn words(&self) -> Words {
         let container = self.container();
         let environment = container
@@ -77,12 +70,11 @@ impl Manifest {
         }
     }
 
-    /// The name of the container.
     pub fn container_name(&self) -> &str {
         &self.etcd.container
     }
 
-    /// The program that is etcd.
+    /// The etcd binary.
     pub fn program(&self) -> String {
         let words = self.words();
         let mut all = words.entrypoint.iter().chain(&words.command);
@@ -91,10 +83,7 @@ impl Manifest {
             .unwrap_or_else(|| "etcd".to_owned())
     }
 
-    /// Where etcd's files are on the node.
-    ///
-    /// # Errors
-    /// They are not in folders of the node.
+    /// Fails if the data is not on a hostPath volume.
     pub fn on_node(&self) -> Result<OnNode, NotOnNode> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
         let inside = Places::of(self.config(), folder.as_deref().unwrap_or("/"));
@@ -104,7 +93,7 @@ impl Manifest {
             .as_deref()
             .map(|path| self.host_path(path))
             .transpose()?;
-        // One that is not the node's own file cannot be looked at, which forbids nothing.
+        // A certificate that is not on a hostPath volume cannot be checked, which is not an obstacle.
         let certificates = inside.certificates.iter().filter_map(|(setting, path)| {
             let on_node = self.host_path(path).ok()?;
             Some((setting.clone(), on_node))
@@ -121,7 +110,7 @@ impl Manifest {
             aside: None,
         };
         let mut folders = vec![places.data_dir.clone()];
-        // A log of its own is renamed in the folder above it.
+        // Renaming a separate WAL directory needs its parent.
         folders.extend(places.wal_parent());
         let certificates = places.certificates.iter().map(|(_, path)| path);
         let files = certificates.chain(&places.tls_files);
@@ -131,7 +120,7 @@ impl Manifest {
         Ok(OnNode { places, folders })
     }
 
-    /// The path on the node of a path in the container.
+    /// Converts a path in the container to the path on the node.
     fn host_path(&self, path: &str) -> Result<String, NotOnNode> {
         let refused = || NotOnNode {
             path: path.to_owned(),
@@ -190,7 +179,7 @@ mod tests {
         let on_node = manifest.on_node().unwrap();
         assert_eq!(on_node.places.member(), "/srv/etcd/member");
         assert_eq!(on_node.places.wal(), "/fast/wal");
-        // A file of the image is none of the node's.
+        // A file in the image has no path on the node.
         let certificate = ("cert-file".to_owned(), "/srv/a.crt".to_owned());
         assert_eq!(on_node.places.certificates, [certificate]);
         assert_eq!(on_node.places.tls_files, ["/srv/b.key"]);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A member in a static pod of a kubelet: what runs is what its manifest says, and the manifest is
-//! a file of the node.
+//! A member in a static pod, which is controlled by moving its manifest on the node.
 
 mod changed;
 mod control_plane;

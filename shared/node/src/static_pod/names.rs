@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Where the kubelet's manifests are, and what the tool writes and keeps beside them.
+//! The paths of the kubelet's manifests, and of those that the tool keeps.
 
 use crate::data::names::is_stamp;
 
@@ -10,40 +10,40 @@ pub const FOLDER: &str = "/etc/kubernetes/manifests";
 /// kubeadm's configuration directory. It holds the cluster's CA key, so no helper pod mounts it.
 pub(crate) const ABOVE: &str = "/etc/kubernetes";
 
-/// Where the tool keeps manifests: beside the kubelet's folder, never in it, for the kubelet runs
-/// whatever lies there.
+/// Where the tool keeps manifests. It is outside the kubelet's directory, because the kubelet runs every
+/// file there.
 pub const KEPT: &str = "/etc/kubernetes/kubectl-etcd";
 
-/// How the node's kubelet finds an API server (kubernetes cmd/kubeadm/app/constants/constants.go).
+/// The kubelet's kubeconfig (kubernetes cmd/kubeadm/app/constants/constants.go).
 pub(crate) const KUBELET: &str = "/etc/kubernetes/kubelet.conf";
 
-/// The node's own names for machines: a kubelet gives them to each pod in the node's network.
+/// The kubelet gives a copy of this file to each pod on the host network.
 pub(crate) const HOSTS: &str = "/etc/hosts";
 
 /// The file that kubeadm writes.
 pub const FILE: &str = "etcd.yaml";
 
-/// The manifest in the kubelet's folder.
+/// The path of a manifest in the kubelet's directory.
 pub(crate) fn of_kubelet(file: &str) -> String {
     format!("{FOLDER}/{file}")
 }
 
-/// The manifest while it is kept from running.
+/// The manifest while the member is stopped.
 pub fn stopped() -> String {
     format!("{KEPT}/{FILE}.stopped")
 }
 
-/// The new manifest before it is moved in.
+/// The new manifest before it is moved to the kubelet's directory.
 pub fn staged() -> String {
     format!("{KEPT}/{FILE}.new")
 }
 
-/// The old manifest, for good.
+/// The backup of the old manifest.
 pub fn kept(stamp: &str) -> String {
     format!("{KEPT}/{FILE}.before-{stamp}")
 }
 
-/// Whether `path` is a manifest kept for good.
+/// Whether `path` is such a backup.
 pub fn is_kept(path: &str) -> bool {
     path.strip_prefix(&format!("{KEPT}/{FILE}.before-"))
         .is_some_and(is_stamp)

@@ -12,32 +12,26 @@ use crate::NodeError;
 use crate::data::{AsideDir, Seen};
 use crate::transport::HelperRunner;
 
-/// One member in a static pod of one node.
 pub struct StaticPodNode {
-    /// The node.
     pub(super) node: String,
-    /// How the node's files are reached.
     pub(super) runner: Rc<dyn HelperRunner>,
-    /// Who sees the pod.
     pub(super) watch: Box<dyn PodWatch>,
-    /// The folder of `--aside-dir`.
     aside_dir: Option<String>,
     pub(super) cache: RefCell<Cache>,
 }
 
-/// What takes a run of the helper to be known, and changes only by our own effects.
+/// Results that are slow to obtain and that only this process changes.
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<Seen>,
     pub(super) version: Option<Option<Version>>,
-    /// The manifest as it was when it was first looked at, which the plan was made from.
+    /// The manifest at the first inspection, on which the plan is based.
     pub(super) planned: Option<String>,
     /// Whether the plan has to show a restart of the kubelet.
     pub(super) restarts_kubelet: Option<bool>,
 }
 
 impl StaticPodNode {
-    /// The static pod of etcd on `node`.
     pub fn new(
         node: &str,
         runner: Box<dyn HelperRunner>,
@@ -64,12 +58,11 @@ impl StaticPodNode {
         }
     }
 
-    /// A refusal that only the doing finds.
     pub(super) fn refused(id: RefusalId, sentence: String, remedy: &str) -> NodeError {
         NodeError::Refused(Box::new(Refusal::new(id, sentence, remedy)))
     }
 
-    /// Forgets what was seen of the data: something was done to it.
+    /// Discards the cached inspection of the data. Call it whenever the data changes.
     pub(super) fn forget(&self) {
         self.cache.borrow_mut().data = None;
     }
@@ -83,13 +76,13 @@ impl StaticPodNode {
         Ok(manifests)
     }
 
-    /// Where the files of `manifest` are, with their folders at hand.
+    /// Returns the node's paths of the files in `manifest`, and makes them accessible to the helper.
     pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<OnNode, NodeError> {
         let on_node = manifest.on_node().map_err(|error| self.unexpected(error))?;
         self.bring(on_node).await
     }
 
-    /// Brings the folders within reach, that of `--aside-dir` among them.
+    /// Makes the directories accessible to the helper, including `--aside-dir`.
     pub(super) async fn bring(&self, mut on_node: OnNode) -> Result<OnNode, NodeError> {
         let real = self.runner.real_path(&on_node.places.data_dir).await?;
         on_node.places.move_data_dir(real);
@@ -105,7 +98,6 @@ impl StaticPodNode {
         Ok(on_node)
     }
 
-    /// The manifests, and where the files of their pod are.
     pub(super) async fn all(&self) -> Result<(Manifests, OnNode), NodeError> {
         let manifests = self.manifests().await?;
         let template = manifests

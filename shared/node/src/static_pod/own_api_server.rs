@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The API server that goes down together with the target's etcd: who works through it, or has a
-//! kubelet that does, would neither get to the end nor back.
+//! Detects a dependency on the API server that stops with the target's etcd. If the tool or the node's
+//! kubelet uses that server, a replacement could neither finish nor roll back.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -14,20 +14,20 @@ use url::Url;
 
 use crate::view::Obstacle;
 
-/// Roles of nodes with an API server; the older name went with Kubernetes 1.24.
+/// The roles of nodes with an API server. Kubernetes 1.24 removed the older name.
 const CONTROL_PLANE: [&str; 2] = ["control-plane", "master"];
 
-/// A name that is not known by then is none of the resolver's here.
+/// A name that is not resolved in this time is treated as unknown.
 const RESOLVE: Duration = Duration::from_secs(3);
 
-/// What the target's node says of API servers.
+/// The API servers that the files on the target's node refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiServers {
-    /// The one that its kubelet speaks to.
+    /// The server that the kubelet uses.
     pub of_kubelet: Option<String>,
-    /// The one that runs there.
+    /// The server that runs on the node.
     pub own: OwnApiServer,
-    /// Its `/etc/hosts`: a name may mean another machine there than here.
+    /// The node's `/etc/hosts`. A name may resolve differently there than on the workstation.
     pub hosts: String,
 }
 
@@ -62,8 +62,8 @@ pub struct OwnApiServer {
 }
 
 impl Default for OwnApiServer {
-    /// As kubeadm makes it: it speaks to the etcd of its own node alone
-    /// (kubernetes cmd/kubeadm/app/phases/controlplane/manifests.go).
+    /// By default, kubeadm's API server uses only the etcd on its own node (kubernetes
+    /// cmd/kubeadm/app/phases/controlplane/manifests.go).
     fn default() -> Self {
         Self {
             address: None,
@@ -74,7 +74,7 @@ impl Default for OwnApiServer {
 }
 
 impl OwnApiServer {
-    /// From a manifest; `None` where that is another pod's.
+    /// Returns `None` for the manifest of another pod.
     pub fn parse(manifest: &str) -> Option<Self> {
         let pod = pod_from_yaml(manifest)?;
         let mut words = pod.spec?.containers.into_iter().map(|container| {
@@ -85,7 +85,7 @@ impl OwnApiServer {
             let program = words.first().and_then(|word| word.rsplit('/').next());
             program == Some("kube-apiserver")
         })?;
-        // Flags are written alike everywhere.
+        // etcd's parser also understands the API server's flags.
         let flags = EtcdConfig::from_command(words.iter().map(String::as_str), []);
         let usual = Self::default();
         let etcd = flags.get("etcd-servers");
@@ -101,7 +101,7 @@ impl OwnApiServer {
         })
     }
 
-    /// Whether it knows no other etcd than its own node's.
+    /// Whether it uses only the etcd on this node.
     fn goes_down_with(&self, node: &NodeObservation) -> bool {
         let is_own =
             |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
@@ -109,7 +109,7 @@ impl OwnApiServer {
     }
 }
 
-/// The API server that a kubeconfig's text names, by its current context where it has several.
+/// The API server in a kubeconfig. The current context selects among several.
 pub(crate) fn server_in(kubeconfig: &str) -> Option<String> {
     let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
     let current = config.current_context.as_ref();
@@ -120,12 +120,11 @@ pub(crate) fn server_in(kubeconfig: &str) -> Option<String> {
     cluster.cluster.as_ref()?.server.clone()
 }
 
-/// What forbids the work through the API server at `server`, to which the kubeconfig leads.
+/// The obstacle to working through the API server at `server`, if there is one.
 ///
-/// From the moment that its etcd is stopped, the API server of the target's node answers nothing. A
-/// kubelet that speaks to it - as kubeadm sets it up from 1.33 on, feature gate
-/// `ControlPlaneKubeletLocalMode` - then learns of no new pod and tells the end of none, whichever API
-/// server is asked.
+/// The API server on the target's node stops responding when its etcd stops. Since 1.33, kubeadm points
+/// the kubelet at that server (feature gate `ControlPlaneKubeletLocalMode`). That kubelet then starts no
+/// helper pod and reports no exit, whichever API server the tool uses.
 pub async fn obstacle(
     server: &str,
     target: &NodeObservation,
@@ -145,9 +144,8 @@ pub async fn obstacle(
         .then(|| by_kubeconfig(server, port, target, nodes))
 }
 
-/// Whether nothing but the API server on `node` is behind this URL, whose host stands for the addresses
-/// `found`. Behind another port than its own is a balancer; of a name that stands for several nodes the
-/// client takes the next address when one refuses.
+/// Whether the URL, whose host resolves to `found`, leads only to the API server on `node`. A different
+/// port indicates a load balancer. If a name has several addresses, the client tries the next one.
 fn is_own(
     url: &str,
     found: &[IpAddr],
@@ -162,8 +160,8 @@ fn is_own(
         && host_of(url).is_some_and(|host| is_node(&host, found, node, is_asked_there))
 }
 
-/// Whether a host is this node, by its name or by all its addresses. A loopback address says so only
-/// where it `is_asked_there`: elsewhere it may be a tunnel's end, which says nothing of where it leads.
+/// Whether the host is this node, by its name or by all its addresses. A loopback address counts only if
+/// it is used on the node, because elsewhere it may be a tunnel to any server.
 fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_asked_there: bool) -> bool {
     let is_address = |address: &IpAddr| {
         let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
@@ -184,8 +182,8 @@ fn host_of(url: &str) -> Option<String> {
     Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
 }
 
-/// What the host of a URL stands for: by these lines of a hosts file, else by what resolves names here.
-/// A name that nobody here knows is no ground: whoever uses it reaches an API server by it.
+/// Resolves the host of a URL with the node's hosts file, or else with the local resolver. An unknown
+/// name has no addresses and is not an obstacle.
 async fn addresses(url: &str, hosts: &str) -> Vec<IpAddr> {
     let Some(host) = host_of(url) else {
         return Vec::new();
@@ -289,7 +287,7 @@ mod tests {
         all.iter().map(|address| address.parse().unwrap()).collect()
     }
 
-    /// What a kubelet's kubeconfig may say on the node cp2, and what a name in it stands for.
+    /// Each case is a server in the kubeconfig of the kubelet on cp2, with its addresses.
     #[test]
     fn a_kubelet_that_speaks_to_its_own_nodes_api_server_is_known() {
         for (server, found, want) in [
@@ -301,20 +299,21 @@ mod tests {
             ("https://[fd00::2]:6443", &[], true),
             ("https://[::1]:6443", &[], true),
             ("https://api.example:6443", &["10.0.0.2", "fd00::2"], true),
-            // Another node, a balancer elsewhere, one before several nodes, one on this node.
+            // Another node, a remote load balancer, a name for several nodes, and a load balancer on
+            // this node.
             ("https://10.0.0.1:6443", &[], false),
             ("https://[fd00::1]:6443", &[], false),
             ("https://api.example:6443", &["10.0.0.100"], false),
             ("https://api.example:6443", &["10.0.0.1", "10.0.0.2"], false),
             ("https://127.0.0.1:8443", &[], false),
-            // Nobody here knows that name.
+            // The name does not resolve.
             ("https://api.example:6443", &[], false),
             ("", &[], false),
         ] {
             let own = is_own(server, &ips(found), &node(2), 6443, true);
             assert_eq!(own, want, "{server} {found:?}");
         }
-        // Elsewhere a loopback address is a tunnel's end.
+        // On a workstation, a loopback address is a tunnel.
         assert!(!is_own(
             "https://127.0.0.1:6443",
             &[],
@@ -347,7 +346,7 @@ mod tests {
         let elsewhere = "https://10.0.0.100/k8s/clusters/c-1";
         assert_eq!(of(elsewhere, &usual).await, None);
 
-        // The kubeconfig leads elsewhere, and the node's kubelet does not: by its own hosts file.
+        // The tool uses another server, but the hosts file points the kubelet at its own.
         let local = ApiServers {
             of_kubelet: Some("https://api.example:6443".to_owned()),
             hosts: "127.0.0.1 localhost\n10.0.0.2 other api.example # ours\n".to_owned(),
@@ -358,7 +357,7 @@ mod tests {
         assert!(refused.sentence.contains("the kubelet of node cp2"));
         assert!(refused.remedy.contains("--via local"), "{}", refused.remedy);
         assert!(!refused.remedy.contains("point the kubeconfig"));
-        // Where that API server has other etcds, too, it goes on.
+        // An API server that also uses other members keeps working.
         let several = ApiServers {
             own: OwnApiServer {
                 etcd: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]

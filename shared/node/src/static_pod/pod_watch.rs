@@ -19,16 +19,15 @@ use crate::view::Obstacle;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// Who sees the pod: what it does now, and its log.
+/// Observes the etcd pod, through the Kubernetes API or on the node.
 #[async_trait(?Send)]
 pub trait PodWatch {
-    /// The pod as it is now; `None` where there is none.
     async fn look(&self) -> Result<Option<EtcdPod>, NodeError>;
 
-    /// The end of its log, the life before included.
+    /// The last lines of the log, including those of the previous container.
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
 
-    /// What forbids the work, by who has to act on the node and what that needs.
+    /// Why this access method cannot complete a replacement, if it cannot.
     async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle>;
 
     /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
@@ -45,41 +44,33 @@ pub trait PodWatch {
     /// Makes the kubelet start an API server that is in a crash-loop back-off, if that is possible.
     async fn end_back_off(&self, _: &ApiServers) {}
 
-    /// From now on the work is that of another run: one that is taken over.
+    /// Switches to the ID of a run that is being taken over.
     fn work_for(&self, _: &str) {}
 
-    /// Takes away what earlier lives of the run, which is over, have left beside the node's files.
+    /// Removes the helper pods that earlier processes of a finished run left behind.
     async fn tidy(&self) {}
 
-    /// Lines among which etcd says its version, where its image cannot be asked.
+    /// Log lines that contain etcd's version, for when the binary cannot be run.
     async fn version_lines(&self) -> Vec<String> {
         Vec::new()
     }
 }
 
-/// By the mirror pod that the kubelet shows in the API.
+/// Observes the pod through its mirror pod in the API.
 pub struct MirrorPod {
-    /// The API server.
     pub target: Arc<KubeTarget>,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// Its node.
     pub node: NodeObservation,
-    /// All nodes that carry etcd.
+    /// All nodes that run etcd.
     pub nodes: Vec<NodeObservation>,
-    /// What forbids the work through this API server, once that is known.
+    /// The cached result of [`PodWatch::obstacle`].
     pub obstacle: OnceCell<Option<Obstacle>>,
-    /// The run, by which helper pods are known.
+    /// The run ID in the labels of helper pods.
     pub run: RefCell<String>,
 }
 
 impl MirrorPod {
-    /// The object; `None` where there is none.
-    ///
-    /// # Errors
-    /// The API server does not tell.
     pub async fn get(&self) -> Result<Option<Pod>, KubeError> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         patiently(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
@@ -143,7 +134,7 @@ impl PodWatch for MirrorPod {
 
     async fn tidy(&self) {
         let run = self.run.borrow().clone();
-        // They end by themselves, and the next run removes them then.
+        // After a failure the pods exit at their deadline, and a later run removes them.
         let _ = remove_of_run(&self.target, &self.namespace, &run).await;
     }
 }

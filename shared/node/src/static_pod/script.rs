@@ -7,11 +7,11 @@ use crate::NodeStep;
 use crate::data::set_aside_by_hand;
 use crate::transport::holders;
 
-/// A script that writes a manifest by hand: beside the kubelet's folder, then moved in, for a
-/// kubelet reads a file that is being written half.
+/// A script that writes a manifest outside the kubelet's directory and then moves it in, so that the
+/// kubelet never reads a partial file.
 ///
-/// One with the old settings needs the data that they began with, in the folder `needs`: without it etcd
-/// would begin a new cluster, and the API server beside it would show that to everybody.
+/// A manifest with the old settings requires the old data in `needs`. Without that, etcd would create a
+/// new cluster and the node's API server would serve it.
 pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
     let target = names::of_kubelet(file);
     let check = needs.map_or_else(String::new, |folder| {
@@ -80,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    /// Runs the script on a node whose root is this folder; nobody's processes are ended.
+    /// Runs the script with this directory as the node's root. It kills no process.
     fn run(script: &str, root: &std::path::Path) -> bool {
         let root = root.display().to_string();
         let script = script
@@ -101,7 +101,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let manifest = root.path().join("etc/kubernetes/manifests/etcd.yaml");
         fs::create_dir_all(manifest.parent().unwrap()).unwrap();
-        // As an editor may leave it: without an end of the last line.
+        // An editor may omit the final newline.
         let script = write("etcd.yaml", "kind: Pod\na: '$b'", Some("/data/member"));
         assert!(!run(&script, root.path()));
         assert!(!manifest.exists());

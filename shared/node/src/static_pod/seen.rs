@@ -12,32 +12,30 @@ use crate::transport::holders;
 use crate::transport::{HelperRunner, check};
 use crate::view::Obstacle;
 
-/// Longer files are no manifests of etcd.
+/// A larger file is not an etcd manifest.
 const MOST_BYTES: u64 = 1 << 18;
 
-/// The manifests of a node: the kubelet's, and what the tool keeps.
+/// The etcd manifests on a node, both the kubelet's and those that the tool keeps.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Manifests {
-    /// Files of the kubelet's folder that make etcd's pod, by file name; one is as it must be.
+    /// The files in the kubelet's directory that define etcd's pod, by name. There should be only one.
     pub of_kubelet: Vec<(String, Manifest)>,
-    /// Kept from running.
+    /// The manifest that was moved out to stop the member.
     pub stopped: Option<Manifest>,
-    /// The new one, not moved in yet.
+    /// The new manifest, before it is moved to the kubelet's directory.
     pub staged: Option<Manifest>,
-    /// Paths of those that are kept for good, the newest last.
+    /// The paths of the backups, oldest first.
     pub kept: Vec<String>,
-    /// The newest of these, read where there is no other.
+    /// The newest backup. It is read only if there is no other manifest.
     pub last_kept: Option<Manifest>,
-    /// Whether a process of the tool holds the database.
+    /// Whether a helper holds the database lock.
     pub is_held: bool,
-    /// What the node says of API servers.
     pub api_servers: ApiServers,
-    /// What forbids the work.
     pub obstacles: Vec<Obstacle>,
 }
 
 impl Manifests {
-    /// The one that runs, or would at the next start.
+    /// The manifest that is running, or that the next start would use.
     pub fn current(&self) -> Option<&Manifest> {
         let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
         of_kubelet
@@ -45,7 +43,7 @@ impl Manifests {
             .or(self.stopped.as_ref())
     }
 
-    /// What a new one is made from: never the new one itself, where there is an older one.
+    /// The manifest that a new one is based on. An old one is preferred to the staged one.
     pub fn template(&self) -> Option<&Manifest> {
         let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
         of_kubelet
@@ -54,17 +52,13 @@ impl Manifests {
             .or(self.last_kept.as_ref())
     }
 
-    /// The file name in the kubelet's folder.
+    /// The file name in the kubelet's directory.
     pub fn file(&self) -> &str {
         let first = self.of_kubelet.first();
         first.map_or(names::FILE, |(file, _)| file)
     }
 }
 
-/// Reads them.
-///
-/// # Errors
-/// The helper could not be run.
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let words = [
         &["stat", names::FOLDER][..],
@@ -119,12 +113,12 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     Ok(found)
 }
 
-/// The name of a file in the kubelet's folder.
+/// The file name, if the path is in the kubelet's directory.
 fn in_folder(path: &str) -> Option<&str> {
     path.strip_prefix(names::FOLDER)?.strip_prefix('/')
 }
 
-/// The content of files; what goes away meanwhile is left out.
+/// Reads files, and skips those that no longer exist.
 async fn texts(
     runner: &dyn HelperRunner,
     paths: &[String],
@@ -171,7 +165,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
             let name = path.rsplit('/').next().unwrap_or_default().to_owned();
             match manifest {
                 Some(manifest) => found.of_kubelet.push((name, manifest)),
-                // A backup's pod, say, has a name like that, too.
+                // Other pods, such as a backup job, can also have a name that starts with `etcd`.
                 None if name.starts_with("etcd") && (name == names::FILE || !is_pod(&text)) => {
                     unreadable.push(name);
                 }
@@ -183,11 +177,12 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
             }
         }
     }
-    // kubeadm's own name first; beside it only what makes the same pod or has the same data.
+    // kubeadm's file comes first. Others count only if they have the same pod name or data directory.
     found
         .of_kubelet
         .sort_by_key(|(name, _)| (name != names::FILE, name.clone()));
-    // One that is kept from running is the true one: an etcd for the events may have its own beside it.
+    // Prefer the manifest that the tool moved out, because the remaining one may be a separate etcd for
+    // events.
     let kept = found.stopped.as_ref().or(found.staged.as_ref()).cloned();
     let first = found.of_kubelet.first().map(|(_, first)| first.clone());
     if let Some(first) = kept.or(first) {
@@ -223,7 +218,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
     }
 }
 
-/// Somebody put a manifest into the folder while the tool kept the member from running.
+/// Someone added a manifest while the tool kept the member stopped.
 pub fn put_back(place: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestEdited,
@@ -237,8 +232,8 @@ pub fn put_back(place: &str) -> Obstacle {
     }
 }
 
-/// The kubelet follows it (k8s pkg/kubelet/config/file.go). Moved to another folder it may lead nowhere,
-/// and the file behind it may lie where nothing of it can be seen from here.
+/// The kubelet follows symbolic links (k8s pkg/kubelet/config/file.go). A moved link may break, and its
+/// target may be outside the helper's mounts.
 fn linked(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestFolder,

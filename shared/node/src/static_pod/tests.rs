@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A member's manifests on a node whose files are held in memory: whoever works there may die between
-//! any two effects.
+//! Tests the manager on an in-memory node, with the tool killed between any two changes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -29,11 +28,11 @@ const STAMP: &str = "20261122T101530Z";
 const CONTENT: &str = "/content";
 const DATABASE: &str = "/var/lib/etcd/member/snap/db";
 
-/// The node, which outlives whoever works on it.
+/// The node's state, which outlives the tool.
 #[derive(Default)]
 struct Disk {
     files: RefCell<BTreeMap<String, String>>,
-    /// Whether a process of the tool holds the database.
+    /// Whether a helper holds the database lock.
     is_held: Cell<bool>,
 }
 
@@ -53,7 +52,7 @@ impl Disk {
         self.files.borrow().keys().cloned().collect()
     }
 
-    /// What the helper program does with one command, in its own words.
+    /// Simulates one helper command and returns its output.
     fn run(&self, words: &[&str]) -> String {
         let mut files = self.files.borrow_mut();
         let failed = |errno: i32| {
@@ -125,7 +124,7 @@ impl Disk {
     }
 }
 
-/// Somebody who works there and dies after so many effects.
+/// A runner that fails after `left` changes.
 struct TestRunner {
     disk: Rc<Disk>,
     left: Cell<usize>,
@@ -193,7 +192,7 @@ impl HelperRunner for TestRunner {
     }
 }
 
-/// A kubelet that is done at once.
+/// A kubelet that acts immediately.
 struct Quick;
 
 #[async_trait(?Send)]
@@ -241,7 +240,7 @@ fn new_start() -> NewStart {
     }
 }
 
-/// Stops and re-creates, each where it is not done.
+/// Stops and re-creates the member, skipping what is already done.
 async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
     let new = new_start();
     let seen = node.manifests().await?;
@@ -272,7 +271,7 @@ async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work()
         let (_, current) = seen.of_kubelet.first().unwrap();
         assert!(is_new(&current.config().flags, &new_start()), "{effects}");
         assert!(!seen.is_held, "{effects}");
-        // Nothing but the new one and, for good, the old one.
+        // Only the new manifest and the backup of the old one remain.
         let kept = names::kept(STAMP);
         let wanted = [CONTENT, &kept, &manifest(), DATABASE].map(str::to_owned);
         assert_eq!(disk.names(), wanted, "{effects}");
@@ -292,7 +291,7 @@ async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
     assert!(disk.is_held.get());
 }
 
-/// It would run with the old settings and without data: a new cluster, before which an API server stands.
+/// With the old settings and no data it would create a new cluster, which the API server would serve.
 #[tokio::test]
 async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     let disk = Disk::new();

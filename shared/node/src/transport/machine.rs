@@ -21,7 +21,6 @@ pub(super) const REQUEST_AGENT: [&str; 2] = ["agent", "--requests"];
 /// Runs the helper directly on a machine.
 #[derive(Clone)]
 pub struct MachineRunner {
-    /// What and where, for messages.
     pub place: String,
     pub machine: Arc<dyn Machine>,
 }
@@ -172,7 +171,7 @@ mod tests {
         runner.end_holder().await.unwrap();
         held.try_lock().unwrap();
 
-        // Content goes into a file beside, whole.
+        // Shorter content replaces longer content completely.
         let file = folder.path().join("f").display().to_string();
         let words = ["write", &file, "--from", runner.content_path()];
         for content in ["a longer text", "short"] {

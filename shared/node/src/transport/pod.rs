@@ -18,42 +18,35 @@ use super::holders;
 use super::runner::HelperRunner;
 use crate::NodeError;
 
-/// Where the helpers are made.
 const NAMESPACE: &str = "kube-system";
 /// Where content to be written lies in the pod's own file system.
 const CONTENT: &str = "/.kubectl-etcd-content";
-/// A look or a rename takes milliseconds; walking a huge folder or a slow disk takes longer.
 const DEADLINE: Duration = Duration::from_secs(120);
-/// How often a look is tried before it is waited for.
+/// How often a read is tried with the short deadline, before a last attempt with the full one.
 const LOOKS: u32 = 2;
-/// How long a look may take at first.
 const LOOK_DEADLINE: Duration = Duration::from_secs(15);
-/// Commands that change nothing, or nothing more when they are given again.
+/// The commands that are safe to repeat.
 const LOOKING: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
-/// A helper that nobody removes ends itself after this long; one that is gone is made again.
+/// The kubelet ends an abandoned helper pod after this time. A run that still needs one creates another.
 const LIFE_SECONDS: u64 = 3600;
 
 /// Runs the helper in pods that are pinned to the node.
 pub struct PodRunner {
-    /// The API server.
     pub target: Arc<KubeTarget>,
-    /// What and where, for messages.
     pub place: String,
-    /// The node.
     pub node: String,
-    /// The run, for names and labels.
     pub run: String,
-    /// An image; nothing of it is run but `etcd --version`.
+    /// The image of the helper pods. Only `etcd --version` is run from it.
     pub image: String,
-    /// Whether the user named it, so that it may be pulled.
+    /// Whether the user named the image, in which case it may be pulled.
     pub may_pull: bool,
-    /// The program.
+    /// The helper binary.
     pub program: Vec<u8>,
-    /// Folders of the node that are at hand.
+    /// The directories of the node that are mounted.
     pub folders: RefCell<BTreeSet<String>>,
     /// Directories that are created on the node if they are missing.
     pub own_directories: Vec<String>,
-    /// Files of the node that are only read.
+    /// The files of the node that are mounted read-only.
     pub files: Vec<String>,
     /// Makes the pod's name unique to this command.
     pub created: Timestamp,
@@ -86,7 +79,7 @@ impl PodRunner {
         format!("kubectl-etcd-lock-{}", safe_name(&self.node))
     }
 
-    /// The pod beside whose first process the commands are run; made where it does not run.
+    /// The pod that serves requests. It is created unless it is running.
     async fn pod(&self) -> Result<HelperPod, NodeError> {
         let spec = self.spec(self.name(), &["wait"], Some(LIFE_SECONDS));
         Ok(HelperPod::start(&self.target, &spec, &self.program).await?)
@@ -122,8 +115,7 @@ impl HelperRunner for PodRunner {
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let pod = self.pod().await?;
         let content = content.map(|bytes| (CONTENT, bytes));
-        // An exec through an API server that just goes away is never answered: what only looks
-        // is asked again instead of waited for.
+        // A request through an API server that disappears is never answered, so reads are retried early.
         let mut tries = if only_looks(words) { LOOKS } else { 0 };
         while tries > 0 {
             tries -= 1;
@@ -154,16 +146,16 @@ impl HelperRunner for PodRunner {
         let spec = self.spec(self.holder(), words, None);
         match HelperPod::start(&self.target, &spec, &self.program).await {
             Ok(pod) => {
-                // It outlives this program, and the next one finds it by its name.
+                // The pod outlives this process, and a later one finds it by name.
                 pod.keep();
                 Ok(pod.first_words().await?)
             }
-            // It said no and ended; asked in the other pod, the helper says why.
+            // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
             Err(HelperPodError::Ended { .. }) => {
                 let mut test = words.to_vec();
                 test.push("--test");
                 let said = self.run(&test, None).await?;
-                // Free by now: to be tried again.
+                // If the lock has become free, the caller can try again.
                 let free = matches!(said.first(), Some(Outcome::Lock { .. }));
                 Ok(if free { Vec::new() } else { said })
             }
@@ -177,7 +169,7 @@ impl HelperRunner for PodRunner {
 
     async fn end_holder(&self) -> Result<(), NodeError> {
         holders::end(self).await?;
-        // Of one that has ended the object is left.
+        // The Pod object remains after its process has exited.
         let holder = self.holder();
         Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
     }
@@ -192,7 +184,7 @@ fn name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
     format!("kubectl-etcd-{}-{both:08x}", safe_name(run))
 }
 
-/// Adds folders that are not within one of them already.
+/// Adds the directories that are not already inside one in `all`.
 pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
     for folder in folders {
         let is_within = |known: &String| {
@@ -205,7 +197,6 @@ pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
     }
 }
 
-/// Whether every command among the words changes nothing that lasts.
 fn only_looks(words: &[&str]) -> bool {
     words
         .split(|word| *word == "--")

@@ -6,21 +6,17 @@ use node_helper::Outcome;
 use crate::NodeError;
 
 /// Runs the node helper where a member's files are: in a container, in a pod, or directly on a machine.
-///
-/// Each call is one run of the program, which does its commands in order and stops at the first
-/// that fails.
 #[async_trait(?Send)]
 pub trait HelperRunner {
-    /// What and where, for messages.
+    /// A description of the member, for messages.
     fn place(&self) -> &str;
 
-    /// Runs commands (words, with `--` between commands) and returns the program's lines, a failed
-    /// command's among them; at least one line. `content` can be read by the program at
+    /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
+    /// line of output, including that of a failed command. The helper can read `content` at
     /// [`content_path`](Self::content_path).
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
 
-    /// The image that [`program_version`](Self::program_version) runs a program of, where that need not be
-    /// the member's own.
+    /// The helper's image, if it can differ from the member's.
     fn image(&self) -> Option<&str> {
         None
     }
@@ -30,12 +26,12 @@ pub trait HelperRunner {
         false
     }
 
-    /// Brings these folders of the node within reach, where they are not yet.
+    /// Makes these directories of the node accessible to the helper.
     async fn mount(&self, _: &[String]) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// A folder's path without symbolic links, where the program sees the node's own files by their paths.
+    /// Resolves symbolic links, if the helper sees the node's own file system.
     async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
         Ok(folder.to_owned())
     }
@@ -43,26 +39,20 @@ pub trait HelperRunner {
     /// Where the program finds the content that [`run`](Self::run) was given.
     fn content_path(&self) -> &str;
 
-    /// Runs `program --version` of the image that etcd runs from, with none of etcd's settings in
-    /// its environment; returns what it wrote to stdout.
+    /// The output of `program --version` in the helper's image, without etcd's environment variables.
     async fn program_version(&self, program: &str) -> Result<String, NodeError>;
 
-    /// Starts the program with words after which it stays (`lock FILE`), so that it outlives this
-    /// process; returns the lines that it said at first. One that runs already is left alone and
-    /// returns no lines.
+    /// Starts a lock holder (`lock FILE`) that outlives this process, and returns its first output. If
+    /// one is already running, it returns no lines.
     async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError>;
 
-    /// Whether that one runs.
     async fn holder_runs(&self) -> Result<bool, NodeError>;
 
-    /// Ends it, where there is one.
+    /// Ends the lock holder, if there is one.
     async fn end_holder(&self) -> Result<(), NodeError>;
 }
 
-/// The first failure among the helper's lines, as an error.
-///
-/// # Errors
-/// A command failed, or the program did not know it.
+/// Converts the first failure in the helper's output to an error.
 pub fn check(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError> {
     for line in &lines {
         match line {

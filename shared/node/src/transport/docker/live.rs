@@ -1,30 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The helper containers that this program has made and that end with it.
+//! Tracks the helper containers of this process, so that they are removed when it exits.
 
 use std::cell::RefCell;
 use std::time::Duration;
 
 use containers::docker::{Engine, EngineError};
 
-/// How long an engine may take to make a container whose making was broken off.
+/// How long an engine may take to finish a create request that was cancelled.
 const MADE: Duration = Duration::from_secs(2);
-/// How long one that is just being removed may take to be gone.
+/// How long a removal that is in progress may take.
 const GONE: Duration = Duration::from_secs(30);
 
 struct Live {
     engine: Engine,
     name: String,
-    /// Whether the engine has answered: else it may be about to make it.
+    /// Whether the create request has returned. If not, the container may still appear.
     answered: bool,
 }
 
 thread_local! {
-    // The programs run on one thread; a list beside the containers' users survives dropped futures.
+    // The plugins run on one thread. Unlike a future's own state, this list survives cancellation.
     static LIVE: RefCell<Vec<Live>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Notes one before it is asked for.
+/// Call this before sending the create request.
 pub fn note(engine: &Engine, name: &str) {
     LIVE.with_borrow_mut(|live| {
         live.push(Live {
@@ -35,7 +35,6 @@ pub fn note(engine: &Engine, name: &str) {
     });
 }
 
-/// The engine has answered the wish for it.
 pub fn answered(name: &str) {
     LIVE.with_borrow_mut(|live| {
         for one in live.iter_mut().filter(|one| one.name == name) {
@@ -44,21 +43,20 @@ pub fn answered(name: &str) {
     });
 }
 
-/// Whether it is one of this program's.
 pub fn knows(name: &str) -> bool {
     LIVE.with_borrow(|live| live.iter().any(|one| one.name == name))
 }
 
-/// Removes one at once, whatever it is at.
+/// Kills and removes a container, and stops tracking it.
 pub async fn remove(engine: &Engine, name: &str) -> Result<(), EngineError> {
     gone(engine, name).await?;
     LIVE.with_borrow_mut(|live| live.retain(|one| one.name != name));
     Ok(())
 }
 
-/// Removes a helper container and sees it gone, also one that removes itself just now.
+/// Removes a helper container and waits until it is gone, even if its removal had already begun.
 pub async fn gone(engine: &Engine, container: &str) -> Result<(), EngineError> {
-    // Ours, and its anonymous volumes (an image's VOLUME) with it.
+    // Also remove the anonymous volumes that the image's `VOLUME` created.
     let removed = match engine.remove_container(container, true, true).await {
         Err(EngineError::InConflict { .. }) => {
             let waited = engine.wait_container(container, true, GONE).await;
@@ -72,12 +70,12 @@ pub async fn gone(engine: &Engine, container: &str) -> Result<(), EngineError> {
     }
 }
 
-/// Removes every helper container that this program made and that still is there. To be called once
-/// at the end. Returns what could not be removed: container and reason.
+/// Removes the remaining helper containers of this process. Call it once, before exiting. Returns each
+/// container that could not be removed, with the error.
 pub async fn remove_all() -> Vec<(String, EngineError)> {
     let live = LIVE.take();
     if live.iter().any(|one| !one.answered) {
-        // Stopped while it was asked for: not there yet is not the same as never made.
+        // The engine may still be creating a container.
         tokio::time::sleep(MADE).await;
     }
     let mut failed = Vec::new();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Label on every container that the tool makes itself.
+/// The label on every helper container. Its value is the run ID.
 pub const LABEL: &str = "io.kubectl-etcd.run";
 
 /// The container that holds the lock on the database.
@@ -8,8 +8,7 @@ pub fn holder(container: &str) -> String {
     format!("{container}-kubectl-etcd-lock")
 }
 
-/// A name of its own for a container that serves this program: an answer to the wish for it may not
-/// come, and it is then found by its name.
+/// A unique name, by which the container can be removed even if the response to its creation is lost.
 pub fn helper(container: &str) -> String {
     let now = jiff::Timestamp::now().as_nanosecond() & 0xffff_ffff;
     format!("{container}-kubectl-etcd-{:x}-{now:x}", std::process::id())

@@ -28,13 +28,11 @@ pub struct HelperContainer {
     mounts: Vec<Value>,
 }
 
-/// Runs the helper in a container of the image that etcd itself runs: one for all that is asked, and
-/// one that holds the lock on the database and outlives this program.
+/// Runs the helper in containers of etcd's own image. One serves requests. Another holds the database
+/// lock and outlives this process.
 pub struct DockerRunner<'a> {
-    /// The engine.
     pub engine: &'a Engine,
     pub connections: &'a Connections<HelperContainer>,
-    /// What and where, for messages.
     pub place: String,
     /// Name of the member's container.
     pub container: &'a str,
@@ -42,9 +40,7 @@ pub struct DockerRunner<'a> {
     pub image: String,
     /// `PATH` in the member's container.
     pub path: String,
-    /// Run id, for the label.
     pub run: &'a str,
-    /// The program.
     pub program: Vec<u8>,
     /// `HostConfig.Mounts` entries.
     pub mounts: Vec<Value>,
@@ -78,7 +74,7 @@ impl HelperRunner for DockerRunner<'_> {
     async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::holder(self.container);
         let id = match self.create(&holder, words, Lifetime::UntilRemoved).await {
-            // One that ended, or that runs already, has the name.
+            // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
                 if self.holder_runs().await? {
                     return Ok(Vec::new());
@@ -126,7 +122,7 @@ impl DockerRunner<'_> {
         Ok(())
     }
 
-    /// What the holder says once it has tried.
+    /// Waits for the result that the lock holder prints.
     async fn first_words(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
         for _ in 0..HOLDER_POLLS {
             let lines = self.engine.logs_tail(holder, 10, None).await?;
@@ -210,7 +206,7 @@ impl DockerRunner<'_> {
             "WorkingDir": "/",
             "NetworkDisabled": true,
             "Healthcheck": { "Test": ["NONE"] },
-            // The first process of a container ignores every signal without a handler but this one.
+            // The first process of a container ignores all other signals unless it handles them.
             "StopSignal": "SIGKILL",
             "OpenStdin": is_attached,
             "StdinOnce": is_attached,
@@ -221,8 +217,8 @@ impl DockerRunner<'_> {
                 "SecurityOpt": ["label=disable"],
                 "RestartPolicy": { "Name": "no", "MaximumRetryCount": 0 },
                 "AutoRemove": is_attached,
-                // The engine's default driver may be one that cannot be read back; and what a member's
-                // files hold need not lie in a log.
+                // The default driver may not support reading logs. The agent's output contains the
+                // member's files, so it is not logged.
                 "LogConfig": { "Type": if is_attached { "none" } else { "json-file" }, "Config": {} },
             },
         });
