@@ -6,7 +6,7 @@ use diagnosis::model::{Refusal, RefusalId};
 use super::docker::Docker;
 use super::service::SystemdService;
 use super::static_pod::StaticPod;
-use super::{MemberManager, NodeKind, NodeRequest, not_ours};
+use super::{MemberManager, NodeKind, NodeRequest, unsupported};
 
 /// Every kind of node, in the order in which they are tried.
 pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
@@ -33,7 +33,7 @@ pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Ope
         return Err(error);
     }
     let missing = KINDS.iter().find_map(|kind| kind.missing(request));
-    let refusal = missing.or_else(|| not_ours::refusal(request));
+    let refusal = missing.or_else(|| unsupported::refusal(request));
     Ok(Opened::Refused(
         refusal.unwrap_or_else(|| unreachable(request, health_command)),
     ))
@@ -73,7 +73,7 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     Refusal::new(
         RefusalId::NodeUnreachable,
         format!("cannot find the etcd process of \"{named}\", which may still run{why}"),
-        format!("{WAYS}\n{gone}"),
+        format!("{ACCESS_METHODS}\n{gone}"),
     )
     .with(
         std::iter::once(health_command.to_owned())
@@ -95,7 +95,7 @@ fn strays(request: &NodeRequest<'_>) -> Vec<String> {
         .collect()
 }
 
-const WAYS: &str = "Reach the node in another way:\n\
+const ACCESS_METHODS: &str = "Reach the node in another way:\n\
                     - Log in to it with `--ssh USER@ADDRESS`.\n\
                     - Run this command on the node with `--via local`.\n\
                     - If etcd is a Docker container, name its engine with `--docker-host`.\n\

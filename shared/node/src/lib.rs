@@ -3,6 +3,7 @@
 //! Work on a node. A transport runs the node helper there; a member manager stops, configures and
 //! starts etcd; `data` handles the member's files for every combination of the two.
 
+mod command_line;
 mod data;
 mod docker;
 mod error;
@@ -10,14 +11,13 @@ mod fatal_line;
 mod kind;
 mod kinds;
 mod manager;
-mod not_ours;
 mod runtime;
 mod service;
 mod settings_text;
 mod static_pod;
 mod transport;
+mod unsupported;
 pub mod view;
-mod words;
 
 pub use data::Places;
 pub use data::names::{LOCK_FILE, RECORD_FILE, RECOVERY_DIRECTORY};
@@ -28,6 +28,6 @@ pub use kinds::{KINDS, Opened, open};
 pub use manager::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeStep, Watch,
 };
-pub use transport::docker::live::remove_all as remove_helper_containers;
+pub use transport::docker::cleanup::remove_all as remove_helper_containers;
 pub use transport::docker::names::LABEL as CONTAINER_LABEL;
 pub use view::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE, RunRecord};

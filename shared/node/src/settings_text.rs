@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn v3_discovery_is_removed_from_flags_variables_and_files() {
-        use crate::words::forbidden;
+        use crate::command_line::forbidden;
         let flags = diagnosis::model::EtcdConfig::from_command(
             ["--discovery-endpoints=http://d"],
             ["ETCD_DISCOVERY_TOKEN=t"],

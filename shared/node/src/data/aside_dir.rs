@@ -32,7 +32,7 @@ impl AsideDir {
     }
 
     /// The helper commands that inspect the directory.
-    pub(super) fn questions<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
+    pub(super) fn commands<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
         [
             vec!["stat", &self.path],
             vec!["space", &self.path],
@@ -41,7 +41,7 @@ impl AsideDir {
     }
 
     /// Whether a line is the result of one of those commands.
-    pub(super) fn is_meant(&self, line: &Outcome) -> bool {
+    pub(super) fn is_result(&self, line: &Outcome) -> bool {
         match line {
             Outcome::Stat(stat) => stat.path == self.path,
             Outcome::Space { path, .. }
@@ -113,7 +113,7 @@ const MISSING: &str =
 
 /// Returns the size of the copy and the obstacles to it. `lines` describe the data, and `answers`
 /// describe the directory.
-pub(super) fn judge(
+pub(super) fn check(
     aside: &AsideDir,
     places: &Places,
     lines: &[Outcome],
@@ -227,8 +227,8 @@ mod tests {
         };
         let lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
         let answers = node_helper::parse(answers).unwrap();
-        assert!(answers.iter().all(|answer| aside.is_meant(answer)));
-        let (view, found) = judge(&aside, &places, &lines, &answers, "here");
+        assert!(answers.iter().all(|answer| aside.is_result(answer)));
+        let (view, found) = check(&aside, &places, &lines, &answers, "here");
         let found = found.into_iter().map(|o| (o.refusal, o.sentence));
         (view, found.collect())
     }

@@ -4,14 +4,14 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::places::Places;
-use super::{aside_dir, beside, certificates, identity, names, tls_files};
+use super::{aside_dir, certificates, identity, names, run_files, tls_files};
 use crate::transport::HelperRunner;
 use crate::view::{DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
 
 /// What was seen beside the data besides the data itself.
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct DataInspection {
     /// The data.
     pub view: DataView,
     /// The lock file.
@@ -26,7 +26,10 @@ pub struct Seen {
 ///
 /// # Errors
 /// The helper could not be run.
-pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, NodeError> {
+pub async fn inspect(
+    runner: &dyn HelperRunner,
+    places: &Places,
+) -> Result<DataInspection, NodeError> {
     let (member, wal, parent) = (places.member(), places.wal(), places.wal_parent());
     let (lock, record) = (
         places.beside(names::LOCK_FILE),
@@ -60,7 +63,7 @@ pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, No
     // One that lies in the data folder is no other place, and is not asked about.
     let aside = places.aside.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
-        commands.extend(aside.questions(&member));
+        commands.extend(aside.commands(&member));
     }
     for (_, path) in &places.certificates {
         commands.push(vec!["read", path, "--if-there"]);
@@ -68,17 +71,17 @@ pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, No
     let lines = runner.run(&commands.join(&"--"), None).await?;
     let (of_aside, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
-        .partition(|line| aside.is_some_and(|aside| aside.is_meant(line)));
+        .partition(|line| aside.is_some_and(|aside| aside.is_result(line)));
     let mut seen = interpret(&lines, places, runner.place());
     if let Some(aside) = &places.aside {
-        let judged = aside_dir::judge(aside, places, &lines, &of_aside, runner.place());
+        let judged = aside_dir::check(aside, places, &lines, &of_aside, runner.place());
         seen.view.aside = Some(judged.0);
         seen.obstacles.extend(judged.1);
     }
     seen.obstacles
         .extend(tls_files::missing(runner, &places.tls_files).await?);
     // A lock that cannot be read is still one.
-    seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| beside::read_lock(&bytes));
+    seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
     seen.view.certificates = certificates::found(&lines, places);
     seen.record = node_helper::read_content(&lines, &record)
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -100,15 +103,15 @@ pub async fn look(runner: &dyn HelperRunner, places: &Places) -> Result<Seen, No
     Ok(seen)
 }
 
-fn interpret(lines: &[Outcome], places: &Places, place: &str) -> Seen {
+fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection {
     let member = places.member();
-    let mut seen = Seen {
+    let mut seen = DataInspection {
         view: DataView {
             data_dir: places.data_dir.clone(),
             wal_dir: places.wal_dir.clone(),
             ..DataView::default()
         },
-        ..Seen::default()
+        ..DataInspection::default()
     };
     let data_dir = lines.iter().find_map(|line| match line {
         Outcome::Stat(stat) if stat.path == places.data_dir && stat.kind != Kind::Absent => {

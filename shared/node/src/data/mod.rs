@@ -5,31 +5,31 @@
 //!
 //! [`HelperRunner`]: super::transport::HelperRunner
 
-mod aside;
-mod aside_dir;
-mod away;
+mod archive;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
-mod away_tests;
-mod beside;
-mod by_hand;
+mod archive_tests;
+mod aside;
+mod aside_dir;
 mod certificates;
-mod hold;
+mod db_lock;
 mod identity;
 mod inspect;
+mod manual_commands;
 pub mod names;
 mod places;
+mod run_files;
 mod settings_file;
 mod tls_files;
 mod version;
 
+pub use archive::{copies, copy_away, remove_copied};
 pub use aside::{remove_aside, set_aside};
 pub use aside_dir::{missing as aside_dir_missing, unfit as aside_dir_unfit};
-pub use away::{copies, copy_away, remove_copied};
-pub use beside::{release, write_lock, write_record};
-pub use by_hand::set_aside_by_hand;
-pub use hold::hold;
-pub use inspect::{Seen, look, mount_inside, mount_point};
+pub use db_lock::lock_database;
+pub use inspect::{DataInspection, inspect, mount_inside, mount_point};
+pub use manual_commands::set_aside_by_hand;
 pub use places::{AsideDir, Places};
+pub use run_files::{release, write_lock, write_record};
 pub use settings_file::replace_settings_file;
 pub use version::{etcd_version, logged_version, tagged_version};

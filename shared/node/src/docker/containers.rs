@@ -7,7 +7,7 @@ use super::names;
 use crate::transport::docker::names as helper_names;
 
 /// The number of containers that are inspected concurrently.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The containers of an engine that matter for one member.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl Containers {
 
 /// Finds the member's containers. With `with_references`, it also inspects all others for references to
 /// the current one.
-pub async fn look(
+pub async fn find(
     engine: &Engine,
     name: &str,
     with_references: bool,
@@ -87,7 +87,7 @@ pub async fn look(
     if let Some(current) = found.current.as_ref().filter(|_| with_references) {
         let id = current["Id"].as_str().unwrap_or_default().to_owned();
         // A Kubernetes node has dozens of containers, and each costs a round trip.
-        for some in others.chunks(AT_ONCE) {
+        for some in others.chunks(CONCURRENCY) {
             let asked = some.iter().map(|(_, other_id)| inspect(engine, other_id));
             let inspects = futures_util::future::try_join_all(asked).await?;
             for ((other, _), inspect) in some.iter().zip(inspects) {

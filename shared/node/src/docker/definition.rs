@@ -7,7 +7,7 @@ use containers::inspect::{Request, Source, StartWords, set_start_words, start_wo
 use serde_json::Value;
 
 use crate::NewStart;
-use crate::words::{ShellCommand, Words};
+use crate::command_line::{CommandLine, ShellCommand};
 
 /// Why a definition cannot be changed safely.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -59,7 +59,7 @@ fn edit(source: &mut Source, new: &NewStart) -> Result<(), NotEditable> {
         command,
         environment,
     } = start_words(source);
-    let mut words = Words {
+    let mut words = CommandLine {
         entrypoint,
         command,
         environment,

@@ -19,11 +19,11 @@ use serde_json::Value;
 use super::containers::Containers;
 use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
-use crate::data::{self, Seen};
-use crate::transport::docker::live;
+use crate::command_line;
+use crate::data::{self, DataInspection};
+use crate::transport::docker::cleanup;
 use crate::transport::docker::names as helper_names;
 use crate::view::NodeView;
-use crate::words;
 use crate::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
     NodeError, NodeStep,
@@ -33,7 +33,7 @@ use crate::{
 const STOP_DEADLINE: Duration = Duration::from_secs(120);
 
 /// A helper container that has not started this long after its creation is abandoned.
-const FORGOTTEN_SECONDS: i64 = 3600;
+const ABANDONED_SECONDS: i64 = 3600;
 
 #[async_trait(?Send)]
 impl MemberManager for DockerNode {
@@ -50,7 +50,7 @@ impl MemberManager for DockerNode {
     }
 
     fn look_afresh(&self) {
-        self.forget();
+        self.invalidate();
         self.cache.borrow_mut().referring = None;
     }
 
@@ -87,7 +87,7 @@ impl MemberManager for DockerNode {
 
     async fn member_data(&self, _: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let template = self.template().await?;
-        self.forget();
+        self.invalidate();
         let runner = self.runner(&template).await?;
         Ok(runner.map(|runner| MemberData {
             runner: Rc::new(runner),
@@ -97,13 +97,13 @@ impl MemberManager for DockerNode {
 
     async fn release(&self) -> Result<(), NodeError> {
         let found = self.containers().await?;
-        self.let_go(&found).await?;
-        self.sweep().await?;
+        self.unlock_database(&found).await?;
+        self.remove_abandoned_helpers().await?;
         let Some(inspect) = found.template().cloned() else {
             return Ok(());
         };
         let template = self.template_of(found, inspect).await;
-        self.forget();
+        self.invalidate();
         match self.runner(&template).await? {
             Some(runner) => data::release(&runner, &template.places).await,
             None => Ok(()),
@@ -112,7 +112,7 @@ impl MemberManager for DockerNode {
 
     async fn stop(&self) -> Result<(), NodeError> {
         let template = self.template().await?;
-        self.forget();
+        self.invalidate();
         // A new helper container sees anything that was mounted or moved since the first inspection. It
         // starts while etcd is stopping.
         self.connections.close_all();
@@ -126,7 +126,7 @@ impl MemberManager for DockerNode {
         let (stopped, ()) = futures_util::join!(self.stop_container(&template), ready);
         stopped?;
         match &runner {
-            Some(runner) => data::hold(runner, &template.places).await,
+            Some(runner) => data::lock_database(runner, &template.places).await,
             None => Ok(()),
         }
     }
@@ -134,9 +134,9 @@ impl MemberManager for DockerNode {
     async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
         let whole = self.template().await?;
         let found = &whole.containers;
-        self.let_go(found).await?;
+        self.unlock_database(found).await?;
         if whole.file.is_some() && found.current.is_some() {
-            self.forget();
+            self.invalidate();
             return self.write_settings(&whole, new, stamp).await;
         }
         let template = found
@@ -151,7 +151,7 @@ impl MemberManager for DockerNode {
             || found
                 .all_kept
                 .contains(&names::kept(&self.container, stamp));
-        if found.current.is_some() && is_made && words::is_new(&process.config.flags, new) {
+        if found.current.is_some() && is_made && command_line::is_new(&process.config.flags, new) {
             return Ok(());
         }
         if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
@@ -164,7 +164,7 @@ impl MemberManager for DockerNode {
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = containers::docker::recreate::stamp(Timestamp::now());
-            let kept = names::kept_anew(&self.container, stamp, &found.all_kept, &now);
+            let kept = names::unused_kept_name(&self.container, stamp, &found.all_kept, &now);
             self.engine.rename_container(id, &kept).await?;
         }
         let created = create(
@@ -174,7 +174,7 @@ impl MemberManager for DockerNode {
             source.engine.speaks(1, 44),
         )
         .await;
-        self.forget();
+        self.invalidate();
         match created {
             Ok(_) => Ok(()),
             Err(error) => Err(error.into()),
@@ -183,7 +183,7 @@ impl MemberManager for DockerNode {
 
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         let found = self.containers().await?;
-        self.let_go(&found).await?;
+        self.unlock_database(&found).await?;
         let current = found
             .current
             .ok_or_else(|| self.unexpected("the container is gone"))?;
@@ -200,7 +200,7 @@ impl MemberManager for DockerNode {
         }
         let wanted = (&*saved.restart_policy, saved.restart_maximum);
         ensure_restart_policy(&self.engine, &current, wanted).await?;
-        self.forget();
+        self.invalidate();
         Ok(self.engine.start_container(id).await?)
     }
 
@@ -210,7 +210,7 @@ impl MemberManager for DockerNode {
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         let found = self.containers().await?;
-        self.let_go(&found).await?;
+        self.unlock_database(&found).await?;
         let id = saved.id.as_deref().unwrap_or_default();
         let has_id = |inspect: &Option<Value>| {
             inspect
@@ -223,7 +223,7 @@ impl MemberManager for DockerNode {
             }
             self.engine.rename_container(id, &self.container).await?;
         }
-        self.forget();
+        self.invalidate();
         if saved.was_running {
             if found
                 .current
@@ -271,8 +271,8 @@ impl MemberManager for DockerNode {
                 inner_path: String::new(),
             })
             .collect();
-        self.forget();
-        let Seen { view, .. } = self.data(&template).await?;
+        self.invalidate();
+        let DataInspection { view, .. } = self.data(&template).await?;
         for path in view.set_aside {
             let on_node = mounts::covering(&mounted, &path).map(|mount| mount.on_node(&path));
             all.push(Leftover {
@@ -309,7 +309,7 @@ impl MemberManager for DockerNode {
 
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let cache = self.cache.borrow();
-        let typed = script::Typed {
+        let typed = script::ManualCommands {
             container: &self.container,
             host: self.engine.host(),
             settings_file: cache.settings_file.as_deref(),
@@ -356,16 +356,16 @@ impl DockerNode {
         Ok(())
     }
 
-    pub(super) async fn let_go(&self, found: &Containers) -> Result<(), NodeError> {
+    pub(super) async fn unlock_database(&self, found: &Containers) -> Result<(), NodeError> {
         for id in [&found.holder, &found.holder_ended].into_iter().flatten() {
-            live::gone(&self.engine, id).await?;
+            cleanup::remove_and_wait(&self.engine, id).await?;
         }
         Ok(())
     }
 
     /// Removes helper containers that killed processes left behind. Those of other runs may be in use,
     /// so they are removed only if they were created long ago and never started.
-    async fn sweep(&self) -> Result<(), NodeError> {
+    async fn remove_abandoned_helpers(&self) -> Result<(), NodeError> {
         let filter = ListFilter {
             all: true,
             filters: vec![("label".to_owned(), helper_names::LABEL.to_owned())],
@@ -376,16 +376,16 @@ impl DockerNode {
             let is_forgotten = left["State"].as_str() == Some("created")
                 && left["Created"]
                     .as_i64()
-                    .is_some_and(|at| now - at > FORGOTTEN_SECONDS);
+                    .is_some_and(|at| now - at > ABANDONED_SECONDS);
             if !is_of_this_run && !is_forgotten {
                 continue;
             }
             let names = left["Names"].as_array().into_iter().flatten();
             let is_at_work = names
                 .filter_map(Value::as_str)
-                .any(|name| live::knows(name.trim_start_matches('/')));
+                .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
             if let Some(id) = left["Id"].as_str().filter(|_| !is_at_work) {
-                live::gone(&self.engine, id).await?;
+                cleanup::remove_and_wait(&self.engine, id).await?;
             }
         }
         Ok(())

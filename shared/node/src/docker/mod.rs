@@ -4,8 +4,8 @@
 
 mod containers;
 mod definition;
+mod inspect;
 mod kind;
-mod look;
 mod manager;
 mod mounts;
 mod names;

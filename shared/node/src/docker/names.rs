@@ -7,7 +7,12 @@ use containers::docker::recreate::parse_kept;
 
 /// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
 /// `now`.
-pub(crate) fn kept_anew(container: &str, stamp: &str, all_kept: &[String], now: &str) -> String {
+pub(crate) fn unused_kept_name(
+    container: &str,
+    stamp: &str,
+    all_kept: &[String],
+    now: &str,
+) -> String {
     let name = kept(container, stamp);
     if all_kept.contains(&name) {
         return kept(container, now);
@@ -35,9 +40,9 @@ mod tests {
     #[test]
     fn a_second_container_of_one_run_does_not_want_the_first_ones_name() {
         let (stamp, now) = ("20261122T101530Z", "20261122T111530Z");
-        let first = kept_anew("etcd", stamp, &[], now);
+        let first = unused_kept_name("etcd", stamp, &[], now);
         assert_eq!(first, "etcd-before-20261122T101530Z");
-        let second = kept_anew("etcd", stamp, &[first], now);
+        let second = unused_kept_name("etcd", stamp, &[first], now);
         assert_eq!(second, "etcd-before-20261122T111530Z");
     }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::containers::{self, Containers};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
-use crate::data::{self, AsideDir, Places, Seen};
+use crate::data::{self, AsideDir, DataInspection, Places};
 use crate::transport::Connections;
 use crate::transport::docker::{DockerRunner, HelperContainer};
 use crate::{NewStart, NodeError, NodeRequest, settings_text};
@@ -30,7 +30,7 @@ pub struct DockerNode {
 /// Results that are slow to obtain and that only this process changes.
 #[derive(Default)]
 pub(super) struct Cache {
-    pub(super) data: Option<Seen>,
+    pub(super) data: Option<DataInspection>,
     pub(super) referring: Option<Vec<String>>,
     pub(super) version: Option<Option<Version>>,
     /// The node's path of etcd's config file. This and the next two fields are for printed commands.
@@ -67,13 +67,13 @@ impl DockerNode {
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
-    pub(super) fn forget(&self) {
+    pub(super) fn invalidate(&self) {
         self.cache.borrow_mut().data = None;
     }
 
     pub(super) async fn containers(&self) -> Result<Containers, NodeError> {
         let known = self.cache.borrow().referring.clone();
-        let mut found = containers::look(&self.engine, &self.container, known.is_none()).await?;
+        let mut found = containers::find(&self.engine, &self.container, known.is_none()).await?;
         match known {
             Some(known) => found.referring = known,
             None => self.cache.borrow_mut().referring = Some(found.referring.clone()),

@@ -48,7 +48,7 @@ fn post(path: &str, body: &Value) -> String {
 }
 
 /// The commands that an operator would run, all from one machine.
-pub struct Typed<'a> {
+pub struct ManualCommands<'a> {
     pub container: &'a str,
     pub host: &'a str,
     /// The node's path of etcd's config file.
@@ -59,7 +59,7 @@ pub struct Typed<'a> {
     pub lacking: &'a [&'static str],
 }
 
-impl Typed<'_> {
+impl ManualCommands<'_> {
     pub fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let container = self.container;
         let docker = format!("docker -H {}", quote(self.host));
@@ -164,7 +164,7 @@ mod tests {
             initial_cluster: "a=https://1:2380".to_owned(),
             removed: Vec::new(),
         };
-        let typed = |host| Typed {
+        let typed = |host| ManualCommands {
             container: "etcd",
             host,
             settings_file: None,

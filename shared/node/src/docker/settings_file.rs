@@ -13,7 +13,7 @@ use crate::{NewStart, settings_text};
 
 const LIMIT_BYTES: u64 = 1 << 20;
 /// The mount point of the file's directory in the helper container.
-const AT: &str = "/.kubectl-etcd-settings";
+const MOUNT_POINT: &str = "/.kubectl-etcd-settings";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SettingsFile {
@@ -66,8 +66,8 @@ fn reachable(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
             let on_node = mount.on_node(path);
             let (folder, name) = on_node.rsplit_once('/')?;
             let folder = if folder.is_empty() { "/" } else { folder };
-            let entry = json!({ "Type": "bind", "Source": folder, "Target": AT });
-            Some((entry, format!("{AT}/{name}")))
+            let entry = json!({ "Type": "bind", "Source": folder, "Target": MOUNT_POINT });
+            Some((entry, format!("{MOUNT_POINT}/{name}")))
         }
         "volume" => Some((mount.request(), path.to_owned())),
         _ => None,

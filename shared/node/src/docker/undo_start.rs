@@ -17,7 +17,7 @@ impl DockerNode {
         stamp: &str,
     ) -> Result<(), NodeError> {
         let template = self.template().await?;
-        self.forget();
+        self.invalidate();
         if let Some(Ok(file)) = &template.file
             && let Some((mount, path)) = &file.mount
         {

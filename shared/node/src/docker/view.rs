@@ -8,7 +8,7 @@ use super::containers::Containers;
 use crate::view::{NodeTerms, Obstacle};
 
 /// The Docker-specific wording of remedies.
-pub fn words(container: &str) -> NodeTerms {
+pub fn terms(container: &str) -> NodeTerms {
     NodeTerms {
         process: "container".to_owned(),
         recreate: None,

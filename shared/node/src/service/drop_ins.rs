@@ -5,7 +5,7 @@
 use base::shell::{join, quote};
 use cluster::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
 
-use crate::words::{Words, flag_of};
+use crate::command_line::{CommandLine, flag_of};
 use crate::{NewStart, settings_text};
 
 pub(super) const JOIN_DROP_IN: &str = "zz-kubectl-etcd-join.conf";
@@ -88,7 +88,7 @@ pub(super) fn join_files(
     new: &NewStart,
 ) -> Result<Vec<NewFile>, UnitError> {
     let mut files = Vec::new();
-    let mut words = Words {
+    let mut words = CommandLine {
         entrypoint: Vec::new(),
         command: service.arguments.clone(),
         environment: service.environment.clone(),

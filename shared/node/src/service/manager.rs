@@ -12,9 +12,9 @@ use serde_json::json;
 use super::drop_ins::{self, NewFile};
 use super::rancher::{MANIFEST, kept_manifest};
 use super::service_type::{Program, Service, ServiceManager};
+use crate::command_line::is_new;
 use crate::transport::HelperRunner as _;
 use crate::view::{MemberDefinition, NodeView};
-use crate::words::is_new;
 use crate::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeError, NodeStep,
     data,
@@ -120,7 +120,7 @@ impl MemberManager for ServiceManager {
         if self.rancher == Some(Distribution::Rke2) {
             self.stop_pod(&service).await?;
         }
-        data::hold(&self.control.runner, &service.places).await
+        data::lock_database(&self.control.runner, &service.places).await
     }
 
     async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
@@ -190,7 +190,7 @@ impl MemberManager for ServiceManager {
             inner_path: path,
         };
         let mut found = data::copies(runner, &service.places).await?;
-        for path in data::look(runner, &service.places).await?.view.set_aside {
+        for path in data::inspect(runner, &service.places).await?.view.set_aside {
             found.push(leftover(LeftoverKind::Data, "the data in", path));
         }
         if let Program::Rancher(server) = &service.program {

@@ -11,10 +11,10 @@ use jiff::Timestamp;
 use super::rancher::permanent_config_note;
 use super::service_type::{Program, Service, ServiceManager};
 use super::{checks, drop_ins};
+use crate::command_line::forbidden;
 use crate::runtime::{restarted_lately, runtime, runtime_text};
 use crate::transport::HelperRunner as _;
 use crate::view::{NodeTerms, NodeView, RuntimeState};
-use crate::words::forbidden;
 use crate::{MemberManager as _, NodeError, data, fatal_line};
 
 /// Enough for a start and a long stack trace.
@@ -24,7 +24,7 @@ impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
         let (seen, is_held, etcd, etcd_version) = futures_util::try_join!(
-            data::look(runner, &service.places),
+            data::inspect(runner, &service.places),
             runner.holder_runs(),
             self.etcd_process(&service),
             async { Ok(self.etcd_version(&service).await) },

@@ -87,10 +87,10 @@ impl ControlPlane<'_> {
         let tls = self
             .credentials()
             .await
-            .ok_or_else(|| format!("cannot read the credentials in {}", names::KUBELET))?;
+            .ok_or_else(|| format!("cannot read the credentials in {}", names::KUBELET_CONFIG))?;
         let config = net::client_config(&tls).map_err(|error| error.to_string())?;
         let dialer = Dialer::new(Arc::new(config), REQUEST_TIMEOUT)
-            .over(Arc::new(FromNode(Arc::clone(self.machine))));
+            .over(Arc::new(MachineStreams(Arc::clone(self.machine))));
         let endpoint = Endpoint {
             tls: true,
             host: address.to_owned(),
@@ -119,7 +119,7 @@ impl ControlPlane<'_> {
 
     /// The kubelet's certificates, which stay in memory.
     async fn credentials(&self) -> Option<TlsMaterial> {
-        let text = self.machine.read_text(names::KUBELET).await.ok()?;
+        let text = self.machine.read_text(names::KUBELET_CONFIG).await.ok()?;
         let config: Value = base::yaml::parse(&text).ok()?;
         let (cluster, user) = (
             &config["clusters"][0]["cluster"],
@@ -138,7 +138,7 @@ impl ControlPlane<'_> {
                     .into_bytes(),
             };
             Some(Pem {
-                origin: format!("{field} of {}", names::KUBELET),
+                origin: format!("{field} of {}", names::KUBELET_CONFIG),
                 text,
             })
         };
@@ -160,10 +160,10 @@ pub fn labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
     ]
 }
 
-struct FromNode(Arc<dyn Machine>);
+struct MachineStreams(Arc<dyn Machine>);
 
 #[async_trait]
-impl StreamFactory for FromNode {
+impl StreamFactory for MachineStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let stream = self
             .0

@@ -130,7 +130,7 @@ fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
 }
 
 /// Creating a helper pod is a write, which etcd rejects while any member has a NOSPACE alarm.
-fn no_writes(request: &NodeRequest<'_>) -> Option<Refusal> {
+fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let members = request.observation.members.iter();
     let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
     alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
@@ -174,7 +174,7 @@ async fn open(
     node: &NodeObservation,
     target: Arc<KubeTarget>,
 ) -> Result<StaticPodNode, ShownError> {
-    if let Some(refusal) = no_writes(request) {
+    if let Some(refusal) = nospace_refusal(request) {
         return Err(NodeError::Refused(Box::new(refusal)).shown());
     }
     let status = ready_node(request, node, &target).await?;
@@ -220,7 +220,7 @@ async fn open(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
-    let mut folders = BTreeSet::from([names::FOLDER.to_owned()]);
+    let mut folders = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
     if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
         pod::add(&mut folders, &on_node.folders);
     }
@@ -233,8 +233,8 @@ async fn open(
         image,
         may_pull: settings.helper_image.is_some(),
         program,
-        own_directories: vec![names::KEPT.to_owned()],
-        files: vec![names::KUBELET.to_owned()],
+        own_directories: vec![names::BACKUP_DIR.to_owned()],
+        files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),
         folders: RefCell::new(folders),
         target,

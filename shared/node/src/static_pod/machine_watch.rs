@@ -97,7 +97,7 @@ impl MachinePod {
 
 #[async_trait(?Send)]
 impl PodWatch for MachinePod {
-    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+    async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         let is_running = self.is_running().await?;
         let path = names::of_kubelet(names::FILE);
         let (mut manifest, logs) = tokio::join!(self.manifest(&path), self.logs());

@@ -8,15 +8,15 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 use serde_json::json;
 
-use super::changed::changed;
-use super::manifest::{Manifest, OnNode};
+use super::manifest::{HostPaths, Manifest};
+use super::manifest_edit::edit_manifest;
+use super::manifest_files::Manifests;
 use super::node::StaticPodNode;
-use super::seen::Manifests;
 use super::{names, script};
+use crate::command_line::is_new;
 use crate::data::{self, Places};
 use crate::transport::check;
 use crate::view::NodeView;
-use crate::words::is_new;
 use crate::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
     NodeError, NodeStep,
@@ -28,7 +28,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(150);
 const READY_DEADLINE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(500);
 /// If the database is still locked this long after the pod disappeared, another process holds the lock.
-const LETS_GO: Duration = Duration::from_secs(20);
+const UNLOCK_DEADLINE: Duration = Duration::from_secs(20);
 
 #[async_trait(?Send)]
 impl MemberManager for StaticPodNode {
@@ -47,7 +47,7 @@ impl MemberManager for StaticPodNode {
     }
 
     fn look_afresh(&self) {
-        self.forget();
+        self.invalidate();
     }
 
     async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
@@ -55,7 +55,7 @@ impl MemberManager for StaticPodNode {
         let template = manifests
             .template()
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-        let after = changed(template, new).map_err(|error| self.unexpected(error))?;
+        let after = edit_manifest(template, new).map_err(|error| self.unexpected(error))?;
         let file = manifests.file().to_owned();
         let member = template
             .on_node()
@@ -74,33 +74,33 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
-        let (manifests, OnNode { places, .. }) = self.all().await?;
+        let (manifests, HostPaths { places, .. }) = self.manifests_and_paths().await?;
         // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
         let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
         if moves_data && !manifests.of_kubelet.is_empty() {
-            return Err(self.put_in_meanwhile());
+            return Err(self.unexpected_manifest());
         }
-        self.forget();
+        self.invalidate();
         let runner = Rc::clone(&self.runner);
         Ok(Some(MemberData { runner, places }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {
         self.runner.end_holder().await?;
-        self.forget();
+        self.invalidate();
         let manifests = self.manifests().await?;
         let Some(template) = manifests.template() else {
             return Ok(());
         };
         let on_node = self.on_node(template).await?;
         data::release(self.runner.as_ref(), &on_node.places).await?;
-        self.watch.tidy().await;
+        self.watch.remove_helper_pods().await;
         Ok(())
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
-        let (manifests, on_node) = self.all().await?;
-        self.forget();
+        let (manifests, on_node) = self.manifests_and_paths().await?;
+        self.invalidate();
         if let Some((file, manifest)) = manifests.of_kubelet.first() {
             if let Some(obstacle) = manifests.obstacles.first() {
                 let (id, why) = (obstacle.refusal, obstacle.sentence.clone());
@@ -114,8 +114,8 @@ impl MemberManager for StaticPodNode {
             self.move_manifest(&from, &to).await?;
         }
         self.watch.stop(&manifests.api_servers).await;
-        self.see_gone(&on_node.places).await?;
-        data::hold(self.runner.as_ref(), &on_node.places).await
+        self.wait_until_stopped(&on_node.places).await?;
+        data::lock_database(self.runner.as_ref(), &on_node.places).await
     }
 
     /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
@@ -124,20 +124,20 @@ impl MemberManager for StaticPodNode {
         let mut current = found.of_kubelet.iter().map(|(_, manifest)| manifest);
         if current.any(|manifest| !is_new(&manifest.config().flags, new)) {
             // Keep the database locked, so that this pod cannot open it.
-            return Err(self.put_in_meanwhile());
+            return Err(self.unexpected_manifest());
         }
         self.runner.end_holder().await?;
-        self.forget();
+        self.invalidate();
         let manifests = self.manifests().await?;
         if let Some((_, manifest)) = manifests.of_kubelet.first() {
             if is_new(&manifest.config().flags, new) {
                 return self.keep_old(&manifests, stamp).await;
             }
-            return Err(self.put_in_meanwhile());
+            return Err(self.unexpected_manifest());
         }
         // A manifest that an earlier replacement staged may have an old image and old flags.
         let wanted = manifests.stopped.as_ref();
-        let wanted = wanted.and_then(|stopped| changed(stopped, new).ok());
+        let wanted = wanted.and_then(|stopped| edit_manifest(stopped, new).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
             is_new(&staged.config().flags, new)
                 && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
@@ -146,12 +146,12 @@ impl MemberManager for StaticPodNode {
             let template = manifests
                 .template()
                 .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-            let text = changed(template, new).map_err(|error| self.unexpected(error))?;
+            let text = edit_manifest(template, new).map_err(|error| self.unexpected(error))?;
             let (staged, like) = (names::staged(), names::stopped());
             let from = self.runner.content_path();
             let words = [
                 "mkdir",
-                names::KEPT,
+                names::BACKUP_DIR,
                 "--",
                 "write",
                 &staged,
@@ -169,7 +169,7 @@ impl MemberManager for StaticPodNode {
     /// Moves the staged manifest into the kubelet's directory, or else the stopped one.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.end_holder().await?;
-        self.forget();
+        self.invalidate();
         let manifests = self.manifests().await?;
         if let Some((_, current)) = manifests.of_kubelet.first() {
             // The move is already done, unless a different manifest is still staged. In that case
@@ -177,7 +177,7 @@ impl MemberManager for StaticPodNode {
             // cluster.
             let waits = |staged: &Manifest| staged.config() != current.config();
             return if manifests.staged.as_ref().is_some_and(waits) {
-                Err(self.put_in_meanwhile())
+                Err(self.unexpected_manifest())
             } else {
                 Ok(())
             };
@@ -194,9 +194,9 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn undo_start(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
-        self.forget();
+        self.invalidate();
         let (manifests, old) = (self.manifests().await?, names::kept(stamp));
-        self.forget();
+        self.invalidate();
         if !manifests.kept.contains(&old) {
             return Ok(());
         }
@@ -207,14 +207,15 @@ impl MemberManager for StaticPodNode {
         ];
         if let Some(new) = new.into_iter().flatten().next() {
             let now = containers::docker::recreate::stamp(jiff::Timestamp::now());
-            self.done(&["rename", &new, &names::kept(&now)]).await?;
+            self.run_helper(&["rename", &new, &names::kept(&now)])
+                .await?;
         }
-        self.done(&["rename", &old, &names::stopped()]).await
+        self.run_helper(&["rename", &old, &names::stopped()]).await
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.end_holder().await?;
-        self.forget();
+        self.invalidate();
         let manifests = self.manifests().await?;
         if !saved.was_running || manifests.stopped.is_none() {
             return Ok(());
@@ -222,7 +223,7 @@ impl MemberManager for StaticPodNode {
         if !manifests.of_kubelet.is_empty() {
             return Err(self.unexpected(format!(
                 "someone has put a manifest into {}: the stopped one stays in {}",
-                names::FOLDER,
+                names::MANIFEST_DIR,
                 names::stopped()
             )));
         }
@@ -235,8 +236,8 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
-        let (manifests, on_node) = self.all().await?;
-        self.forget();
+        let (manifests, on_node) = self.manifests_and_paths().await?;
+        self.invalidate();
         let mut all: Vec<Leftover> = manifests
             .kept
             .iter()
@@ -323,16 +324,16 @@ impl StaticPodNode {
     }
 
     /// Waits until the pod is gone and the database is unlocked.
-    async fn see_gone(&self, places: &Places) -> Result<(), NodeError> {
+    async fn wait_until_stopped(&self, places: &Places) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
         let database = places.database();
         while began.elapsed() < STOP_DEADLINE {
-            if self.watch.look().await?.is_some() {
+            if self.watch.pod().await?.is_some() {
                 gone_since = None;
             } else {
                 let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
-                let may_be_its_own = since.elapsed() < LETS_GO;
+                let may_be_its_own = since.elapsed() < UNLOCK_DEADLINE;
                 if !may_be_its_own
                     || self.is_free(&database).await?
                     || self.runner.holder_runs().await?
@@ -349,7 +350,7 @@ impl StaticPodNode {
                 "{} is still there {} s after its manifest was taken out of {}",
                 self.name(),
                 STOP_DEADLINE.as_secs(),
-                names::FOLDER
+                names::MANIFEST_DIR
             ),
             "check the node's kubelet with `systemctl status kubelet`. A kubelet stops pods only after it has reached an API server. If it cannot reach one, stop etcd's process on the node",
         ))
@@ -367,10 +368,10 @@ impl StaticPodNode {
         Ok(matches!(lines.first(), Some(Outcome::Lock { .. })))
     }
 
-    fn put_in_meanwhile(&self) -> NodeError {
+    fn unexpected_manifest(&self) -> NodeError {
         self.unexpected(format!(
             "someone has put a manifest into {} meanwhile: move it away, then resume",
-            names::FOLDER
+            names::MANIFEST_DIR
         ))
     }
 
@@ -382,14 +383,14 @@ impl StaticPodNode {
         if manifests.kept.contains(&to) {
             to = names::kept(&containers::docker::recreate::stamp(jiff::Timestamp::now()));
         }
-        self.done(&["rename", &names::stopped(), &to]).await
+        self.run_helper(&["rename", &names::stopped(), &to]).await
     }
 
     /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
     async fn move_manifest(&self, from: &str, to: &str) -> Result<(), NodeError> {
         if !self.runner.has_separate_mounts() {
             return self
-                .done(&["mkdir", names::KEPT, "--", "rename", from, to])
+                .run_helper(&["mkdir", names::BACKUP_DIR, "--", "rename", from, to])
                 .await;
         }
         // The original is removed only after a durable, identical copy exists. The kubelet ignores the
@@ -413,10 +414,10 @@ impl StaticPodNode {
             &["same", &original, to, "0", &length],
             &["release", &original],
         ];
-        self.done(&commands.join(&"--")).await
+        self.run_helper(&commands.join(&"--")).await
     }
 
-    async fn done(&self, words: &[&str]) -> Result<(), NodeError> {
+    async fn run_helper(&self, words: &[&str]) -> Result<(), NodeError> {
         let lines = self.runner.run(words, None).await?;
         check(self.runner.place(), lines).map(drop)
     }

@@ -4,8 +4,8 @@ use cluster::kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 use diagnosis::model::EtcdConfig;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
+use crate::command_line::CommandLine;
 use crate::data::Places;
-use crate::words::Words;
 
 /// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,7 +18,7 @@ pub struct Manifest {
 
 /// The paths of etcd's files on the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OnNode {
+pub struct HostPaths {
     pub places: Places,
     /// The directories that a helper pod must mount.
     pub folders: Vec<String>,
@@ -27,7 +27,7 @@ pub struct OnNode {
 /// A path in the pod is not on a hostPath volume.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{path}\" is not in a directory of the node that the pod mounts")]
-pub struct NotOnNode {
+pub struct NotOnHostPath {
     pub path: String,
 }
 
@@ -54,14 +54,14 @@ impl Manifest {
         self.etcd.process.image.as_deref()
     }
 
-    pub fn words(&self) -> Words {
+    pub fn command_line(&self) -> CommandLine {
         let container = self.container();
         let environment = container
             .and_then(|c| c.env.as_ref())
             .into_iter()
             .flatten()
             .filter_map(|variable| Some(format!("{}={}", variable.name, variable.value.as_ref()?)));
-        Words {
+        CommandLine {
             entrypoint: container
                 .and_then(|c| c.command.clone())
                 .unwrap_or_default(),
@@ -76,7 +76,7 @@ impl Manifest {
 
     /// The etcd binary.
     pub fn program(&self) -> String {
-        let words = self.words();
+        let words = self.command_line();
         let mut all = words.entrypoint.iter().chain(&words.command);
         all.find(|word| word.rsplit('/').next() == Some("etcd"))
             .cloned()
@@ -84,7 +84,7 @@ impl Manifest {
     }
 
     /// Fails if the data is not on a hostPath volume.
-    pub fn on_node(&self) -> Result<OnNode, NotOnNode> {
+    pub fn on_node(&self) -> Result<HostPaths, NotOnHostPath> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
         let inside = Places::of(self.config(), folder.as_deref().unwrap_or("/"));
         let data_dir = self.host_path(&inside.data_dir)?;
@@ -117,12 +117,12 @@ impl Manifest {
         folders.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
         folders.sort();
         folders.dedup();
-        Ok(OnNode { places, folders })
+        Ok(HostPaths { places, folders })
     }
 
     /// Converts a path in the container to the path on the node.
-    fn host_path(&self, path: &str) -> Result<String, NotOnNode> {
-        let refused = || NotOnNode {
+    fn host_path(&self, path: &str) -> Result<String, NotOnHostPath> {
+        let refused = || NotOnHostPath {
             path: path.to_owned(),
         };
         let mounts = self.container().and_then(|c| c.volume_mounts.as_ref());

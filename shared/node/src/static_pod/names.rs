@@ -5,17 +5,17 @@
 use crate::data::names::is_stamp;
 
 /// The kubelet's `staticPodPath` as kubeadm sets it.
-pub const FOLDER: &str = "/etc/kubernetes/manifests";
+pub const MANIFEST_DIR: &str = "/etc/kubernetes/manifests";
 
 /// kubeadm's configuration directory. It holds the cluster's CA key, so no helper pod mounts it.
-pub(crate) const ABOVE: &str = "/etc/kubernetes";
+pub(crate) const KUBERNETES_DIR: &str = "/etc/kubernetes";
 
 /// Where the tool keeps manifests. It is outside the kubelet's directory, because the kubelet runs every
 /// file there.
-pub const KEPT: &str = "/etc/kubernetes/kubectl-etcd";
+pub const BACKUP_DIR: &str = "/etc/kubernetes/kubectl-etcd";
 
 /// The kubelet's kubeconfig (kubernetes cmd/kubeadm/app/constants/constants.go).
-pub(crate) const KUBELET: &str = "/etc/kubernetes/kubelet.conf";
+pub(crate) const KUBELET_CONFIG: &str = "/etc/kubernetes/kubelet.conf";
 
 /// The kubelet gives a copy of this file to each pod on the host network.
 pub(crate) const HOSTS: &str = "/etc/hosts";
@@ -25,27 +25,27 @@ pub const FILE: &str = "etcd.yaml";
 
 /// The path of a manifest in the kubelet's directory.
 pub(crate) fn of_kubelet(file: &str) -> String {
-    format!("{FOLDER}/{file}")
+    format!("{MANIFEST_DIR}/{file}")
 }
 
 /// The manifest while the member is stopped.
 pub fn stopped() -> String {
-    format!("{KEPT}/{FILE}.stopped")
+    format!("{BACKUP_DIR}/{FILE}.stopped")
 }
 
 /// The new manifest before it is moved to the kubelet's directory.
 pub fn staged() -> String {
-    format!("{KEPT}/{FILE}.new")
+    format!("{BACKUP_DIR}/{FILE}.new")
 }
 
 /// The backup of the old manifest.
 pub fn kept(stamp: &str) -> String {
-    format!("{KEPT}/{FILE}.before-{stamp}")
+    format!("{BACKUP_DIR}/{FILE}.before-{stamp}")
 }
 
 /// Whether `path` is such a backup.
 pub fn is_kept(path: &str) -> bool {
-    path.strip_prefix(&format!("{KEPT}/{FILE}.before-"))
+    path.strip_prefix(&format!("{BACKUP_DIR}/{FILE}.before-"))
         .is_some_and(is_stamp)
 }
 

@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use diagnosis::model::{Refusal, RefusalId, Version};
 
-use super::manifest::{Manifest, OnNode};
+use super::manifest::{HostPaths, Manifest};
+use super::manifest_files::{self, Manifests};
 use super::pod_watch::PodWatch;
-use super::seen::{self, Manifests};
 use crate::NodeError;
-use crate::data::{AsideDir, Seen};
+use crate::data::{AsideDir, DataInspection};
 use crate::transport::HelperRunner;
 
 pub struct StaticPodNode {
@@ -23,7 +23,7 @@ pub struct StaticPodNode {
 /// Results that are slow to obtain and that only this process changes.
 #[derive(Default)]
 pub(super) struct Cache {
-    pub(super) data: Option<Seen>,
+    pub(super) data: Option<DataInspection>,
     pub(super) version: Option<Option<Version>>,
     /// The manifest at the first inspection, on which the plan is based.
     pub(super) planned: Option<String>,
@@ -63,12 +63,12 @@ impl StaticPodNode {
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
-    pub(super) fn forget(&self) {
+    pub(super) fn invalidate(&self) {
         self.cache.borrow_mut().data = None;
     }
 
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
-        let manifests = seen::read(self.runner.as_ref()).await?;
+        let manifests = manifest_files::read(self.runner.as_ref()).await?;
         if self.cache.borrow().restarts_kubelet.is_none() {
             let restarts = self.watch.restarts_kubelet(&manifests.api_servers).await;
             self.cache.borrow_mut().restarts_kubelet = Some(restarts);
@@ -77,13 +77,13 @@ impl StaticPodNode {
     }
 
     /// Returns the node's paths of the files in `manifest`, and makes them accessible to the helper.
-    pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<OnNode, NodeError> {
+    pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<HostPaths, NodeError> {
         let on_node = manifest.on_node().map_err(|error| self.unexpected(error))?;
-        self.bring(on_node).await
+        self.mount_paths(on_node).await
     }
 
     /// Makes the directories accessible to the helper, including `--aside-dir`.
-    pub(super) async fn bring(&self, mut on_node: OnNode) -> Result<OnNode, NodeError> {
+    pub(super) async fn mount_paths(&self, mut on_node: HostPaths) -> Result<HostPaths, NodeError> {
         let real = self.runner.real_path(&on_node.places.data_dir).await?;
         on_node.places.move_data_dir(real);
         if let Some(folder) = &self.aside_dir {
@@ -98,7 +98,7 @@ impl StaticPodNode {
         Ok(on_node)
     }
 
-    pub(super) async fn all(&self) -> Result<(Manifests, OnNode), NodeError> {
+    pub(super) async fn manifests_and_paths(&self) -> Result<(Manifests, HostPaths), NodeError> {
         let manifests = self.manifests().await?;
         let template = manifests
             .template()

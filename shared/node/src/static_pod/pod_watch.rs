@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(20);
 /// Observes the etcd pod, through the Kubernetes API or on the node.
 #[async_trait(?Send)]
 pub trait PodWatch {
-    async fn look(&self) -> Result<Option<EtcdPod>, NodeError>;
+    async fn pod(&self) -> Result<Option<EtcdPod>, NodeError>;
 
     /// The last lines of the log, including those of the previous container.
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
@@ -48,7 +48,7 @@ pub trait PodWatch {
     fn work_for(&self, _: &str) {}
 
     /// Removes the helper pods that earlier processes of a finished run left behind.
-    async fn tidy(&self) {}
+    async fn remove_helper_pods(&self) {}
 
     /// Log lines that contain etcd's version, for when the binary cannot be run.
     async fn version_lines(&self) -> Vec<String> {
@@ -79,13 +79,13 @@ impl MirrorPod {
 
 #[async_trait(?Send)]
 impl PodWatch for MirrorPod {
-    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+    async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         let found = self.get().await.map_err(failed)?;
         Ok(found.as_ref().and_then(etcd_pod))
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
-        let Some(pod) = self.look().await? else {
+        let Some(pod) = self.pod().await? else {
             return Ok(Vec::new());
         };
         let at = Execution {
@@ -132,7 +132,7 @@ impl PodWatch for MirrorPod {
         self.run.replace(run.to_owned());
     }
 
-    async fn tidy(&self) {
+    async fn remove_helper_pods(&self) {
         let run = self.run.borrow().clone();
         // After a failure the pods exit at their deadline, and a later run removes them.
         let _ = remove_of_run(&self.target, &self.namespace, &run).await;

@@ -5,7 +5,7 @@ use base::shell::quote;
 use super::names;
 use crate::NodeStep;
 use crate::data::set_aside_by_hand;
-use crate::transport::holders;
+use crate::transport::lock_holders;
 
 /// A script that writes a manifest outside the kubelet's directory and then moves it in, so that the
 /// kubelet never reads a partial file.
@@ -34,8 +34,8 @@ pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
          {manifest}\n\
          END_OF_MANIFEST\n\
          mv {kept}/{file}.by-hand {target}\n",
-        kept = names::KEPT,
-        holders = holders::PROGRAMS.join("|"),
+        kept = names::BACKUP_DIR,
+        holders = lock_holders::PROGRAMS.join("|"),
         manifest = manifest.trim_end_matches('\n'),
     )
 }
@@ -48,7 +48,7 @@ pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
     let mut all = match step {
         NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
         NodeStep::Stop => vec![
-            format!("mkdir -p -m 700 {}", names::KEPT),
+            format!("mkdir -p -m 700 {}", names::BACKUP_DIR),
             format!("mv -nT {manifest} {stopped}"),
             "while pgrep -x etcd; do sleep 1; done".to_owned(),
         ],

@@ -15,9 +15,9 @@ use super::names;
 use super::node::StaticPodNode;
 use super::own_api_server::ApiServers;
 use super::pod_watch::PodWatch;
-use crate::transport::{HelperRunner, holders};
+use crate::command_line::is_new;
+use crate::transport::{HelperRunner, lock_holders};
 use crate::view::Obstacle;
-use crate::words::is_new;
 use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
 
 const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
@@ -61,7 +61,7 @@ impl Disk {
         };
         match *words {
             ["stat", path] => {
-                let kind = if path == names::FOLDER {
+                let kind = if path == names::MANIFEST_DIR {
                     "folder"
                 } else if files.contains_key(path) {
                     "file"
@@ -184,24 +184,24 @@ impl HelperRunner for TestRunner {
     }
 
     async fn holder_runs(&self) -> Result<bool, NodeError> {
-        holders::run(self).await
+        lock_holders::any_running(self).await
     }
 
     async fn end_holder(&self) -> Result<(), NodeError> {
-        holders::end(self).await
+        lock_holders::end(self).await
     }
 }
 
 /// A kubelet that acts immediately.
-struct Quick;
+struct InstantKubelet;
 
 #[async_trait(?Send)]
-impl PodWatch for Quick {
+impl PodWatch for InstantKubelet {
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         Err("it is NotReady".to_owned())
     }
 
-    async fn look(&self) -> Result<Option<EtcdPod>, NodeError> {
+    async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         Ok(None)
     }
 
@@ -230,7 +230,7 @@ fn node(disk: &Rc<Disk>, effects: usize) -> StaticPodNode {
         disk: Rc::clone(disk),
         left: Cell::new(effects),
     };
-    StaticPodNode::new("n1", Box::new(runner), Box::new(Quick), None)
+    StaticPodNode::new("n1", Box::new(runner), Box::new(InstantKubelet), None)
 }
 
 fn new_start() -> NewStart {

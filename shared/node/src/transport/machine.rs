@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::machine::{HELPER_INPUT, Machine};
 use node_helper::Outcome;
 
-use super::holders;
+use super::lock_holders;
 use super::runner::HelperRunner;
 use crate::NodeError;
 
@@ -107,11 +107,11 @@ impl HelperRunner for MachineRunner {
     }
 
     async fn holder_runs(&self) -> Result<bool, NodeError> {
-        holders::run(self).await
+        lock_holders::any_running(self).await
     }
 
     async fn end_holder(&self) -> Result<(), NodeError> {
-        holders::end(self).await
+        lock_holders::end(self).await
     }
 }
 
@@ -163,10 +163,10 @@ mod tests {
         fs::create_dir_all(database.parent().unwrap()).unwrap();
         let held = File::create(&database).unwrap();
         held.try_lock().unwrap();
-        let refused = data::hold(&runner, &places).await.unwrap_err();
+        let refused = data::lock_database(&runner, &places).await.unwrap_err();
         assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
         held.unlock().unwrap();
-        data::hold(&runner, &places).await.unwrap();
+        data::lock_database(&runner, &places).await.unwrap();
         assert!(held.try_lock().is_err());
         runner.end_holder().await.unwrap();
         held.try_lock().unwrap();

@@ -4,7 +4,7 @@
 
 mod connections;
 pub mod docker;
-pub mod holders;
+pub mod lock_holders;
 mod machine;
 pub mod pod;
 mod runner;

@@ -14,7 +14,7 @@ use diagnosis::model::Refusal;
 use jiff::Timestamp;
 use node_helper::Outcome;
 
-use super::holders;
+use super::lock_holders;
 use super::runner::HelperRunner;
 use crate::NodeError;
 
@@ -23,10 +23,10 @@ const NAMESPACE: &str = "kube-system";
 const CONTENT: &str = "/.kubectl-etcd-content";
 const DEADLINE: Duration = Duration::from_secs(120);
 /// How often a read is tried with the short deadline, before a last attempt with the full one.
-const LOOKS: u32 = 2;
-const LOOK_DEADLINE: Duration = Duration::from_secs(15);
+const READ_ATTEMPTS: u32 = 2;
+const READ_DEADLINE: Duration = Duration::from_secs(15);
 /// The commands that are safe to repeat.
-const LOOKING: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
+const REPEATABLE: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
 /// The kubelet ends an abandoned helper pod after this time. A run that still needs one creates another.
 const LIFE_SECONDS: u64 = 3600;
 
@@ -116,10 +116,14 @@ impl HelperRunner for PodRunner {
         let pod = self.pod().await?;
         let content = content.map(|bytes| (CONTENT, bytes));
         // A request through an API server that disappears is never answered, so reads are retried early.
-        let mut tries = if only_looks(words) { LOOKS } else { 0 };
+        let mut tries = if is_repeatable(words) {
+            READ_ATTEMPTS
+        } else {
+            0
+        };
         while tries > 0 {
             tries -= 1;
-            match pod.run(words, content, LOOK_DEADLINE).await {
+            match pod.run(words, content, READ_DEADLINE).await {
                 Err(error) if error.is_unanswered() => {}
                 answer => return Ok(answer?),
             }
@@ -164,11 +168,11 @@ impl HelperRunner for PodRunner {
     }
 
     async fn holder_runs(&self) -> Result<bool, NodeError> {
-        holders::run(self).await
+        lock_holders::any_running(self).await
     }
 
     async fn end_holder(&self) -> Result<(), NodeError> {
-        holders::end(self).await?;
+        lock_holders::end(self).await?;
         // The Pod object remains after its process has exited.
         let holder = self.holder();
         Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
@@ -197,10 +201,12 @@ pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
     }
 }
 
-fn only_looks(words: &[&str]) -> bool {
-    words
-        .split(|word| *word == "--")
-        .all(|command| command.first().is_some_and(|name| LOOKING.contains(name)))
+fn is_repeatable(words: &[&str]) -> bool {
+    words.split(|word| *word == "--").all(|command| {
+        command
+            .first()
+            .is_some_and(|name| REPEATABLE.contains(name))
+    })
 }
 
 impl From<HelperPodError> for NodeError {

@@ -2,7 +2,7 @@
 
 //! Runs the node helper in containers, through a Docker engine.
 
-pub mod live;
+pub mod cleanup;
 pub mod names;
 mod runner;
 

@@ -10,7 +10,7 @@ use containers::docker::{Engine, EngineError};
 use node_helper::Outcome;
 use serde_json::{Value, json};
 
-use super::{live, names};
+use super::{cleanup, names};
 use crate::NodeError;
 use crate::transport::machine::{DEADLINE, REQUEST_AGENT};
 use crate::transport::{Connections, HelperRunner, MachineRunner};
@@ -85,7 +85,7 @@ impl HelperRunner for DockerRunner<'_> {
             created => created?,
         };
         self.engine.start_container(&id).await?;
-        self.first_words(&holder).await
+        self.holder_result(&holder).await
     }
 
     async fn holder_runs(&self) -> Result<bool, NodeError> {
@@ -99,7 +99,7 @@ impl HelperRunner for DockerRunner<'_> {
 
     async fn end_holder(&self) -> Result<(), NodeError> {
         let holder = names::holder(self.container);
-        Ok(live::gone(self.engine, &holder).await?)
+        Ok(cleanup::remove_and_wait(self.engine, &holder).await?)
     }
 }
 
@@ -123,7 +123,7 @@ impl DockerRunner<'_> {
     }
 
     /// Waits for the result that the lock holder prints.
-    async fn first_words(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
+    async fn holder_result(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
         for _ in 0..HOLDER_POLLS {
             let lines = self.engine.logs_tail(holder, 10, None).await?;
             let text: String = lines
@@ -155,7 +155,7 @@ impl DockerRunner<'_> {
         match &result {
             Ok(_) => self.connections.put(helper, runner.machine),
             // The command must not go on running. A failed removal is repeated when the program exits.
-            Err(_) => drop(live::remove(self.engine, &helper.name).await),
+            Err(_) => drop(cleanup::remove(self.engine, &helper.name).await),
         }
         result
     }
@@ -169,11 +169,11 @@ impl DockerRunner<'_> {
             image: self.image.clone(),
             mounts: self.mounts.clone(),
         };
-        live::note(self.engine, &helper.name);
+        cleanup::track(self.engine, &helper.name);
         let created = self
             .create(&helper.name, words, Lifetime::UntilDisconnected)
             .await;
-        live::answered(&helper.name);
+        cleanup::mark_created(&helper.name);
         let connect = async {
             let id = created?;
             let (stdout, stdin) = self.engine.attach(&id).await?;
@@ -186,7 +186,7 @@ impl DockerRunner<'_> {
         };
         let machine = connect.await;
         if machine.is_err() {
-            let _ = live::remove(self.engine, &helper.name).await;
+            let _ = cleanup::remove(self.engine, &helper.name).await;
         }
         Ok((helper, machine?))
     }
@@ -226,12 +226,12 @@ impl DockerRunner<'_> {
         let put = match archive(&self.program) {
             Ok(tar) => self.engine.put_archive(&created.id, "/", tar).await,
             Err(error) => {
-                let _ = live::gone(self.engine, &created.id).await;
+                let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
                 return Err(self.unexpected(error));
             }
         };
         if let Err(error) = put {
-            let _ = live::gone(self.engine, &created.id).await;
+            let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
             return Err(error.into());
         }
         Ok(created.id)

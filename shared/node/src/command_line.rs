@@ -29,7 +29,7 @@ pub struct ShellCommand {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Words {
+pub struct CommandLine {
     /// Overrides the image's entrypoint, unless it is empty.
     pub entrypoint: Vec<String>,
     pub command: Vec<String>,
@@ -37,7 +37,7 @@ pub struct Words {
     pub environment: Vec<String>,
 }
 
-impl Words {
+impl CommandLine {
     /// Applies the new settings. Fails if etcd is started by a shell script.
     pub fn change(&mut self, new: &NewStart) -> Result<(), ShellCommand> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
@@ -216,9 +216,9 @@ mod tests {
     #[test]
     fn what_a_shells_script_would_not_hand_on_is_not_changed() {
         let of = |words: &[&str]| {
-            let mut words = Words {
+            let mut words = CommandLine {
                 entrypoint: words.iter().map(|word| (*word).to_owned()).collect(),
-                ..Words::default()
+                ..CommandLine::default()
             };
             words.change(&new()).is_ok()
         };

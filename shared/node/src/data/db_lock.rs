@@ -9,7 +9,7 @@ use crate::transport::{HelperRunner, check};
 
 /// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
 /// lock held by another process causes a refusal.
-pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+pub async fn lock_database(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
     if runner.holder_runs().await? {
         return Ok(());
     }
@@ -18,7 +18,10 @@ pub async fn hold(runner: &dyn HelperRunner, places: &Places) -> Result<(), Node
 
 /// Locks a database that was set aside. The current holder is ended first, because it may have locked a
 /// different file.
-pub(super) async fn hold_aside(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+pub(super) async fn lock_aside_database(
+    runner: &dyn HelperRunner,
+    database: &str,
+) -> Result<(), NodeError> {
     runner.end_holder().await?;
     take(runner, database).await
 }

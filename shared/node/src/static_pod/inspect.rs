@@ -4,16 +4,16 @@ use cluster::kubernetes::EtcdPod;
 use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
 use jiff::Timestamp;
 
-use super::changed::changed;
 use super::manifest::Manifest;
+use super::manifest_edit::edit_manifest;
+use super::manifest_files::Manifests;
 use super::names;
 use super::node::StaticPodNode;
-use super::seen::Manifests;
-use crate::data::{self, Seen};
+use crate::command_line::forbidden;
+use crate::data::{self, DataInspection};
 use crate::fatal_line::{fatal_line, last_words};
 use crate::runtime::{restarted_lately, runtime, runtime_text};
 use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
-use crate::words::forbidden;
 use crate::{NewStart, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
@@ -26,11 +26,11 @@ const LOG_LINES: u32 = 60;
 impl StaticPodNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
-        let pod = self.watch.look().await?;
+        let pod = self.watch.pod().await?;
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
             place: self.name(),
-            words: words(),
+            words: terms(),
             runtime,
             runtime_text,
             restarts_by_itself: !manifests.of_kubelet.is_empty(),
@@ -67,7 +67,7 @@ impl StaticPodNode {
         view.obstacles.extend(unchangeable(template, &view.place));
         match template.on_node() {
             Ok(on_node) => {
-                let on_node = self.bring(on_node).await?;
+                let on_node = self.mount_paths(on_node).await?;
                 let seen = self.data(&on_node.places).await?;
                 view.data = seen.view;
                 view.data.paths_on_node = on_node.places.to_set_aside();
@@ -106,11 +106,11 @@ impl StaticPodNode {
         Ok(view)
     }
 
-    pub(super) async fn data(&self, places: &data::Places) -> Result<Seen, NodeError> {
+    pub(super) async fn data(&self, places: &data::Places) -> Result<DataInspection, NodeError> {
         if let Some(seen) = &self.cache.borrow().data {
             return Ok(seen.clone());
         }
-        let seen = data::look(self.runner.as_ref(), places).await?;
+        let seen = data::inspect(self.runner.as_ref(), places).await?;
         self.cache.borrow_mut().data = Some(seen.clone());
         Ok(seen)
     }
@@ -161,11 +161,11 @@ fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String)
         ),
         _ if manifests.current().is_some() => (
             RuntimeState::Stopped,
-            format!("its manifest is kept in {}", names::KEPT),
+            format!("its manifest is kept in {}", names::BACKUP_DIR),
         ),
         _ => (
             RuntimeState::Absent,
-            format!("there is no manifest of etcd in {}", names::FOLDER),
+            format!("there is no manifest of etcd in {}", names::MANIFEST_DIR),
         ),
     }
 }
@@ -179,7 +179,7 @@ fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
              changes flags and environment only",
         )
     } else {
-        let error = changed(manifest, &NewStart::default()).err()?;
+        let error = edit_manifest(manifest, &NewStart::default()).err()?;
         (
             format!("{place}: {error}"),
             "write etcd's flags as separate arguments in its manifest first",
@@ -192,7 +192,7 @@ fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
     })
 }
 
-fn words() -> NodeTerms {
+fn terms() -> NodeTerms {
     NodeTerms {
         process: "static pod".to_owned(),
         recreate: None,

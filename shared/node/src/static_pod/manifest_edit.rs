@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::manifest::Manifest;
 use crate::NewStart;
-use crate::words::{ShellCommand, Words, flag_of};
+use crate::command_line::{CommandLine, ShellCommand, flag_of};
 
 /// Returns the manifest with the new settings. Comments and order are kept if the command has one
 /// argument on each line, as kubeadm writes it.
-pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellCommand> {
-    let before = manifest.words();
+pub fn edit_manifest(manifest: &Manifest, new: &NewStart) -> Result<String, ShellCommand> {
+    let before = manifest.command_line();
     let mut after = before.clone();
     // If there is no `args`, new flags belong in `command`.
     let one_list = before.command.is_empty();
@@ -23,7 +23,7 @@ pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellComma
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
     let read = |text: &str| base::yaml::parse(text).ok();
-    let wanted = read(&manifest.text).map(|value| with_words(value, manifest, &after));
+    let wanted = read(&manifest.text).map(|value| with_command_line(value, manifest, &after));
     let (old, list) = if one_list {
         (&before.entrypoint, &after.entrypoint)
     } else {
@@ -40,7 +40,7 @@ pub fn changed(manifest: &Manifest, new: &NewStart) -> Result<String, ShellComma
 }
 
 /// The parsed manifest with this command line.
-fn with_words(mut value: Value, manifest: &Manifest, words: &Words) -> Value {
+fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine) -> Value {
     let containers = value
         .pointer_mut("/spec/containers")
         .and_then(Value::as_array_mut);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     fn of(text: &str) -> String {
-        changed(&Manifest::parse(text).unwrap(), &new()).unwrap()
+        edit_manifest(&Manifest::parse(text).unwrap(), &new()).unwrap()
     }
 
     #[test]
@@ -203,6 +203,6 @@ mod tests {
             "    - etcd\n",
             "    - /bin/sh\n    - -c\n    - exec etcd --debug\n",
         );
-        assert!(changed(&Manifest::parse(&text).unwrap(), &new()).is_err());
+        assert!(edit_manifest(&Manifest::parse(&text).unwrap(), &new()).is_err());
     }
 }

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use diagnosis::model::RefusalId;
 use node_helper::Outcome;
 
-use super::{AsideDir, Places, copies, copy_away, look, remove_aside, remove_copied, set_aside};
+use super::{AsideDir, Places, copies, copy_away, inspect, remove_aside, remove_copied, set_aside};
 use crate::transport::HelperRunner;
 use crate::{NodeError, Watch};
 
@@ -40,7 +40,7 @@ fn program() -> &'static Path {
 
 /// The request at which the tool is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Death {
+enum KillPoint {
     Before(usize),
     After(usize),
     Never,
@@ -49,7 +49,7 @@ enum Death {
 /// Runs the helper locally. Its lock holder is a child process, so that other tests are not affected.
 struct TestRunner {
     content: String,
-    death: Death,
+    death: KillPoint,
     requests: Cell<usize>,
     holder: RefCell<Option<Child>>,
 }
@@ -84,14 +84,14 @@ impl HelperRunner for TestRunner {
 
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let number = self.requests.replace(self.requests.get() + 1);
-        if self.death == Death::Before(number) {
+        if self.death == KillPoint::Before(number) {
             return Err(Self::dead());
         }
         if let Some(content) = content {
             fs::write(&self.content, content).unwrap();
         }
         let output = Command::new(program()).args(words).output().unwrap();
-        if self.death == Death::After(number) {
+        if self.death == KillPoint::After(number) {
             return Err(Self::dead());
         }
         Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
@@ -126,14 +126,14 @@ impl HelperRunner for TestRunner {
 }
 
 /// A member with a separate WAL directory, and a directory for the copy.
-struct Scene {
+struct Fixture {
     folder: tempfile::TempDir,
     places: Places,
     /// The original contents, by their path in the copy.
     files: Vec<(String, Vec<u8>)>,
 }
 
-impl Scene {
+impl Fixture {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -177,7 +177,7 @@ impl Scene {
         }
     }
 
-    fn runner(&self, death: Death) -> TestRunner {
+    fn runner(&self, death: KillPoint) -> TestRunner {
         TestRunner {
             content: self.path("content"),
             death,
@@ -241,9 +241,9 @@ impl Scene {
 /// One request inspects both directories, and their results must not be confused.
 #[tokio::test]
 async fn a_folder_on_the_datas_own_disk_is_refused() {
-    let mut scene = Scene::new();
-    let runner = scene.runner(Death::Never);
-    let seen = look(&runner, &scene.places).await.unwrap();
+    let mut scene = Fixture::new();
+    let runner = scene.runner(KillPoint::Never);
+    let seen = inspect(&runner, &scene.places).await.unwrap();
     let [obstacle] = &seen.obstacles[..] else {
         panic!("{:?}", seen.obstacles);
     };
@@ -256,7 +256,7 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
     assert!(seen.view.aside.unwrap().takes_bytes > 300_000);
 
     scene.places.aside.as_mut().unwrap().path = scene.path("nowhere");
-    let seen = look(&runner, &scene.places).await.unwrap();
+    let seen = inspect(&runner, &scene.places).await.unwrap();
     assert!(
         seen.obstacles[0].sentence.contains("is not there"),
         "{:?}",
@@ -267,8 +267,8 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
 
 #[tokio::test]
 async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
-    let scene = Scene::new();
-    let runner = scene.runner(Death::Never);
+    let scene = Fixture::new();
+    let runner = scene.runner(KillPoint::Never);
     let copied = scene.step(&runner).await.unwrap();
     scene.assert_moved("at once");
     let copy = format!("/mnt/b/etcd-before-{STAMP}/member");
@@ -293,12 +293,12 @@ async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
 async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
     for number in 0.. {
         let mut has_died = false;
-        for death in [Death::Before(number), Death::After(number)] {
+        for death in [KillPoint::Before(number), KillPoint::After(number)] {
             let at = format!("{death:?}");
-            let scene = Scene::new();
+            let scene = Fixture::new();
             has_died = scene.step(&scene.runner(death)).await.is_err();
             scene.assert_nothing_is_lost(&at);
-            scene.step(&scene.runner(Death::Never)).await.unwrap();
+            scene.step(&scene.runner(KillPoint::Never)).await.unwrap();
             scene.assert_moved(&at);
         }
         if !has_died {
@@ -310,8 +310,8 @@ async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
 
 #[tokio::test]
 async fn a_copy_that_differs_costs_nothing_of_the_original() {
-    let scene = Scene::new();
-    let runner = scene.runner(Death::Never);
+    let scene = Fixture::new();
+    let runner = scene.runner(KillPoint::Never);
     set_aside(&runner, &scene.places, STAMP).await.unwrap();
     copy_away(&runner, &scene.places, STAMP, GOES_ON)
         .await
@@ -333,8 +333,8 @@ async fn a_copy_that_differs_costs_nothing_of_the_original() {
 
 #[tokio::test]
 async fn it_stops_when_it_is_told_to_and_while_another_process_has_the_database() {
-    let scene = Scene::new();
-    let runner = scene.runner(Death::Never);
+    let scene = Fixture::new();
+    let runner = scene.runner(KillPoint::Never);
     set_aside(&runner, &scene.places, STAMP).await.unwrap();
     let stopped = copy_away(&runner, &scene.places, STAMP, &|_, _| false).await;
     assert!(matches!(stopped, Err(NodeError::Stopped)), "{stopped:?}");

@@ -11,21 +11,21 @@ use std::collections::BTreeMap;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::aside_dir::uncopyable;
-use super::hold::hold_aside;
+use super::db_lock::lock_aside_database;
 use super::names;
 use super::places::Places;
 use crate::transport::{HelperRunner, check};
 use crate::{Leftover, LeftoverKind, NodeError, Watch};
 
 /// The bytes that one request copies or compares. A slow disk must finish them within the timeout.
-const PART: u64 = 64 << 20;
+const PART_BYTES: u64 = 64 << 20;
 /// The total length of the arguments of one request.
-const WORDS: usize = 4000;
+const MAX_ARGUMENT_BYTES: usize = 4000;
 /// The file in a copy that names the data directory that it came from.
 const ORIGIN: &str = "origin";
 
 /// A directory that was set aside.
-struct Load {
+struct SourceDirectory {
     from: String,
     /// Its name in the copy.
     name: &'static str,
@@ -63,9 +63,12 @@ pub async fn copy_away(
         return Ok(Vec::new());
     };
     let mut copied = Vec::new();
-    for (stamp, loads) in loads(runner, places, since).await? {
-        if let Some(member) = loads.iter().find(|load| load.name == names::IN_COPY[0]) {
-            hold_aside(runner, &places.inside(&member.from, "snap/db")).await?;
+    for (stamp, sources) in sources(runner, places, since).await? {
+        if let Some(member) = sources
+            .iter()
+            .find(|source| source.name == names::IN_COPY[0])
+        {
+            lock_aside_database(runner, &places.inside(&member.from, "snap/db")).await?;
         }
         let whole = aside.copy(&stamp);
         let stat = check(runner.place(), runner.run(&["stat", &whole], None).await?)?;
@@ -78,13 +81,13 @@ pub async fn copy_away(
             whole.clone()
         };
         let (mut make, mut compare) = (Vec::new(), Vec::new());
-        for load in &loads {
-            let to = format!("{target}/{}", load.name);
-            let entries = entries(runner, load).await?;
-            plan_copy(&load.from, &to, &entries, &mut make, &mut compare);
+        for source in &sources {
+            let to = format!("{target}/{}", source.name);
+            let entries = entries(runner, source).await?;
+            plan_copy(&source.from, &to, &entries, &mut make, &mut compare);
             copied.push((
-                load.from.clone(),
-                aside.named_on_node(&format!("{whole}/{}", load.name)),
+                source.from.clone(),
+                aside.named_on_node(&format!("{whole}/{}", source.name)),
             ));
         }
         if is_new {
@@ -120,18 +123,18 @@ pub async fn remove_copied(
     let Some(aside) = &places.aside else {
         return Ok(());
     };
-    for (stamp, loads) in loads(runner, places, since).await? {
+    for (stamp, sources) in sources(runner, places, since).await? {
         let (mut files, mut folders) = (Vec::new(), Vec::new());
-        for load in &loads {
-            let copy = format!("{}/{}", aside.copy(&stamp), load.name);
-            folders.push(Task::new(["remove-copied", &load.from, &copy]));
-            for stat in entries(runner, load).await? {
-                let rest = stat.path.strip_prefix(&load.from).unwrap_or_default();
+        for source in &sources {
+            let copy = format!("{}/{}", aside.copy(&stamp), source.name);
+            folders.push(Task::new(["remove-copied", &source.from, &copy]));
+            for stat in entries(runner, source).await? {
+                let rest = stat.path.strip_prefix(&source.from).unwrap_or_default();
                 let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{rest}")]);
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    files.push((stat.path == places.inside(&load.from, "snap/db"), task));
+                    files.push((stat.path == places.inside(&source.from, "snap/db"), task));
                 }
             }
         }
@@ -181,28 +184,31 @@ pub async fn copies(
 }
 
 /// The directories that were set aside under `since` or later, by stamp.
-async fn loads(
+async fn sources(
     runner: &dyn HelperRunner,
     places: &Places,
     since: &str,
-) -> Result<BTreeMap<String, Vec<Load>>, NodeError> {
+) -> Result<BTreeMap<String, Vec<SourceDirectory>>, NodeError> {
     let parent = places.wal_parent();
     let mut words = vec!["tree", &places.data_dir, "--flat"];
     if let Some(parent) = parent.as_deref().filter(|p| *p != places.data_dir) {
         words.extend(["--", "tree", parent, "--flat"]);
     }
     let lines = check(runner.place(), runner.run(&words, None).await?)?;
-    let mut found: BTreeMap<String, Vec<Load>> = BTreeMap::new();
+    let mut found: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
     for (path, name) in places.to_set_aside().iter().zip(names::IN_COPY) {
         for line in &lines {
             if let Outcome::Entry(stat) = line
                 && let Some(stamp) = names::stamp_of(&stat.path, path)
                 && stamp >= since
             {
-                found.entry(stamp.to_owned()).or_default().push(Load {
-                    from: stat.path.clone(),
-                    name,
-                });
+                found
+                    .entry(stamp.to_owned())
+                    .or_default()
+                    .push(SourceDirectory {
+                        from: stat.path.clone(),
+                        name,
+                    });
             }
         }
     }
@@ -210,8 +216,11 @@ async fn loads(
 }
 
 /// Everything in the directory, with each subdirectory before its contents.
-async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, NodeError> {
-    let words = ["tree", &load.from];
+async fn entries(
+    runner: &dyn HelperRunner,
+    source: &SourceDirectory,
+) -> Result<Vec<Stat>, NodeError> {
+    let words = ["tree", &source.from];
     let lines = check(runner.place(), runner.run(&words, None).await?)?;
     let mut found = Vec::new();
     for line in lines {
@@ -226,7 +235,7 @@ async fn entries(runner: &dyn HelperRunner, load: &Load) -> Result<Vec<Stat>, No
                 other_file_systems: 1..,
                 ..
             } => {
-                let why = format!("another file system is mounted in \"{}\"", load.from);
+                let why = format!("another file system is mounted in \"{}\"", source.from);
                 return Err(unexpected(runner, why));
             }
             _ => {}
@@ -255,7 +264,7 @@ fn plan_copy(
         }
         let mut offset = 0;
         loop {
-            let length = PART.min(stat.size_bytes - offset);
+            let length = PART_BYTES.min(stat.size_bytes - offset);
             for (verb, tasks) in [("copy-part", &mut *make), ("same", &mut *compare)] {
                 let words = [verb, path, &copy, &offset.to_string(), &length.to_string()];
                 tasks.push(Task {
@@ -284,7 +293,7 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
         let fits = |task: &&Task| {
             bytes += task.bytes;
             characters += length(task);
-            bytes <= PART && characters <= WORDS
+            bytes <= PART_BYTES && characters <= MAX_ARGUMENT_BYTES
         };
         let count = rest.iter().take_while(fits).count().max(1);
         let (batch, more) = rest.split_at(count);
@@ -348,21 +357,27 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        let mut entries = vec![entry("db", 2 * PART + 5)];
+        let mut entries = vec![entry("db", 2 * PART_BYTES + 5)];
         entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
         let (mut make, mut compare) = (Vec::new(), Vec::new());
         plan_copy("/d/a", "/c/a", &entries, &mut make, &mut compare);
         let parts: Vec<String> = compare[..3].iter().map(|t| t.words.join(" ")).collect();
-        assert_eq!(parts[1], format!("same /d/a/db /c/a/db {PART} {PART}"));
-        assert_eq!(parts[2], format!("same /d/a/db /c/a/db {} 5", 2 * PART));
+        assert_eq!(
+            parts[1],
+            format!("same /d/a/db /c/a/db {PART_BYTES} {PART_BYTES}")
+        );
+        assert_eq!(
+            parts[2],
+            format!("same /d/a/db /c/a/db {} 5", 2 * PART_BYTES)
+        );
         for tasks in [&make, &compare] {
             let batches = batches(tasks);
             let count: usize = batches.iter().map(|batch| batch.len()).sum();
             assert_eq!(count, tasks.len());
             for batch in batches {
-                assert!(batch.iter().map(|task| task.bytes).sum::<u64>() <= PART);
+                assert!(batch.iter().map(|task| task.bytes).sum::<u64>() <= PART_BYTES);
                 let words = batch.iter().flat_map(|task| &task.words);
-                assert!(words.map(|word| word.len()).sum::<usize>() <= WORDS);
+                assert!(words.map(|word| word.len()).sum::<usize>() <= MAX_ARGUMENT_BYTES);
             }
         }
     }

@@ -8,12 +8,12 @@ use super::manifest::Manifest;
 use super::names;
 use super::own_api_server::{ApiServers, OwnApiServer, server_in};
 use crate::NodeError;
-use crate::transport::holders;
+use crate::transport::lock_holders;
 use crate::transport::{HelperRunner, check};
 use crate::view::Obstacle;
 
 /// A larger file is not an etcd manifest.
-const MOST_BYTES: u64 = 1 << 18;
+const MAX_BYTES: u64 = 1 << 18;
 
 /// The etcd manifests on a node, both the kubelet's and those that the tool keeps.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -61,14 +61,14 @@ impl Manifests {
 
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let words = [
-        &["stat", names::FOLDER][..],
-        &["tree", names::FOLDER, "--flat", "--if-there"],
-        &["tree", names::KEPT, "--flat", "--if-there"],
-        &holders::LOOK,
+        &["stat", names::MANIFEST_DIR][..],
+        &["tree", names::MANIFEST_DIR, "--flat", "--if-there"],
+        &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
+        &lock_holders::FIND,
     ];
     let lines = check(runner.place(), runner.run(&words.join(&"--"), None).await?)?;
     let mut found = Manifests {
-        is_held: holders::are_there(&lines),
+        is_held: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
     let mut wanted: Vec<String> = Vec::new();
@@ -78,7 +78,9 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
             {
-                found.obstacles.push(odd_folder(runner.place(), stat.kind));
+                found
+                    .obstacles
+                    .push(unusable_directory(runner.place(), stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
@@ -86,7 +88,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
             {
                 found.obstacles.push(linked(runner.place(), &stat.path));
             }
-            Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MOST_BYTES => {
+            Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 if in_folder(&stat.path).is_some_and(|name| !name.starts_with('.'))
                     || stat.path == names::stopped()
                     || stat.path == names::staged()
@@ -100,7 +102,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         }
     }
     found.kept.sort();
-    wanted.extend([names::KUBELET, names::HOSTS].map(str::to_owned));
+    wanted.extend([names::KUBELET_CONFIG, names::HOSTS].map(str::to_owned));
     let texts = texts(runner, &wanted).await?;
     interpret(&mut found, runner.place(), texts);
     if found.current().is_none()
@@ -115,7 +117,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
 
 /// The file name, if the path is in the kubelet's directory.
 fn in_folder(path: &str) -> Option<&str> {
-    path.strip_prefix(names::FOLDER)?.strip_prefix('/')
+    path.strip_prefix(names::MANIFEST_DIR)?.strip_prefix('/')
 }
 
 /// Reads files, and skips those that no longer exist.
@@ -148,7 +150,7 @@ fn is_pod(text: &str) -> bool {
 fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
     let mut unreadable = Vec::new();
     for (path, text) in texts {
-        if path == names::KUBELET {
+        if path == names::KUBELET_CONFIG {
             found.api_servers.of_kubelet = server_in(&text);
             continue;
         }
@@ -209,7 +211,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
             remedy: format!(
                 "move that to another directory, such as {}: the kubelet runs every file there \
                  regardless of its extension, and this one would take the place of the replaced etcd",
-                names::ABOVE
+                names::KUBERNETES_DIR
             ),
         });
     }
@@ -224,7 +226,7 @@ pub fn put_back(place: &str) -> Obstacle {
         refusal: RefusalId::ManifestEdited,
         sentence: format!(
             "{place}: someone has put a manifest into {} while \"{}\" is kept from running",
-            names::FOLDER,
+            names::MANIFEST_DIR,
             names::stopped()
         ),
         remedy: "decide which of the two is right and move the other one away, then resume"
@@ -245,7 +247,7 @@ fn linked(place: &str, path: &str) -> Obstacle {
     }
 }
 
-fn odd_folder(place: &str, kind: Kind) -> Obstacle {
+fn unusable_directory(place: &str, kind: Kind) -> Obstacle {
     let what = match kind {
         Kind::Absent => "is not there",
         Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
@@ -253,7 +255,7 @@ fn odd_folder(place: &str, kind: Kind) -> Obstacle {
     };
     Obstacle {
         refusal: RefusalId::ManifestFolder,
-        sentence: format!("{place}: {} {what}", names::FOLDER),
+        sentence: format!("{place}: {} {what}", names::MANIFEST_DIR),
         remedy: "make the kubelet's `staticPodPath` a plain directory, as kubeadm does".to_owned(),
     }
 }

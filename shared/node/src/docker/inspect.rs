@@ -8,11 +8,11 @@ use serde_json::Value;
 use super::node::{DockerNode, Template};
 use super::{mounts, settings_file, view};
 use crate::NodeError;
-use crate::data::{self, Places, Seen};
+use crate::command_line::forbidden;
+use crate::data::{self, DataInspection, Places};
 use crate::fatal_line::{fatal_line, last_words};
 use crate::runtime::{restarted_lately, runtime, runtime_text};
 use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
-use crate::words::forbidden;
 
 /// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 600;
@@ -26,7 +26,7 @@ impl DockerNode {
         let found = self.containers().await?;
         let mut seen = NodeView {
             place: self.name(),
-            words: view::words(&self.container),
+            words: view::terms(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
             restarts_by_itself: false,
@@ -92,20 +92,20 @@ impl DockerNode {
         Ok(seen)
     }
 
-    pub(super) async fn data(&self, template: &Template) -> Result<Seen, NodeError> {
+    pub(super) async fn data(&self, template: &Template) -> Result<DataInspection, NodeError> {
         if let Some(seen) = &self.cache.borrow().data {
             return Ok(seen.clone());
         }
         let places = &template.places;
         let all = mounts::mounts(&template.inspect);
         let needed = mounts::of_places(&all, places);
-        let mut seen = Seen {
+        let mut seen = DataInspection {
             view: DataView {
                 data_dir: places.data_dir.clone(),
                 wal_dir: places.wal_dir.clone(),
                 ..DataView::default()
             },
-            ..Seen::default()
+            ..DataInspection::default()
         };
         if needed.is_empty() {
             seen.view.in_container_layer = true;
@@ -140,9 +140,9 @@ impl DockerNode {
                     let look = async |places: &Places| {
                         let mounts = mounts::requests(&all, &needed, places);
                         let runner = self.runner_with(&template.inspect, program.clone(), mounts);
-                        data::look(&runner, places).await
+                        data::inspect(&runner, places).await
                     };
-                    match self.look_without_aside(places, look).await {
+                    match self.inspect_or_blame_aside_dir(places, look).await {
                         Ok(looked) => seen = looked,
                         Err(error) => seen.obstacles.push(Obstacle {
                             refusal: RefusalId::HelperFailed,
@@ -161,7 +161,7 @@ impl DockerNode {
             }
             // Before Linux 5.8, only Docker reports mount points.
             let mut renamed = places.to_set_aside().into_iter();
-            let is_told = |seen: &data::Seen| {
+            let is_told = |seen: &data::DataInspection| {
                 let mut obstacles = seen.obstacles.iter();
                 obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
             };
@@ -182,11 +182,11 @@ impl DockerNode {
 
     /// If the inspection fails, repeats it without `--aside-dir` to find out whether that is the cause.
     /// An engine does not create a container that mounts a missing directory.
-    async fn look_without_aside(
+    async fn inspect_or_blame_aside_dir(
         &self,
         places: &Places,
-        look: impl AsyncFn(&Places) -> Result<Seen, NodeError>,
-    ) -> Result<Seen, NodeError> {
+        look: impl AsyncFn(&Places) -> Result<DataInspection, NodeError>,
+    ) -> Result<DataInspection, NodeError> {
         let looked = look(places).await;
         let (Err(_), Some(aside)) = (&looked, &places.aside) else {
             return looked;

@@ -14,21 +14,21 @@ use crate::NodeError;
 pub const PROGRAMS: [&str; 2] = [PROGRAM, HELPER_NAME];
 
 /// The helper command that counts lock holders.
-pub(crate) const LOOK: [&str; 3] = ["holders", PROGRAMS[0], PROGRAMS[1]];
+pub(crate) const FIND: [&str; 3] = ["holders", PROGRAMS[0], PROGRAMS[1]];
 
 /// Whether the output of that command reports a lock holder.
-pub(crate) fn are_there(lines: &[Outcome]) -> bool {
+pub(crate) fn any_found(lines: &[Outcome]) -> bool {
     let found = |line: &Outcome| matches!(line, Outcome::Holders { found: 1.. });
     lines.iter().any(found)
 }
 
-pub async fn run(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    let lines = check(runner.place(), runner.run(&LOOK, None).await?)?;
-    Ok(are_there(&lines))
+pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
+    let lines = check(runner.place(), runner.run(&FIND, None).await?)?;
+    Ok(any_found(&lines))
 }
 
 /// Kills all lock holders and waits until they have exited.
 pub async fn end(runner: &dyn HelperRunner) -> Result<(), NodeError> {
-    let words: Vec<&str> = LOOK.into_iter().chain(["--end"]).collect();
+    let words: Vec<&str> = FIND.into_iter().chain(["--end"]).collect();
     check(runner.place(), runner.run(&words, None).await?).map(drop)
 }
