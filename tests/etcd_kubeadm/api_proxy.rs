@@ -34,7 +34,6 @@ pub enum Which {
 
 /// Words of the helper program that change something.
 const CHANGING: &[&str] = &[
-    "receive",
     "write",
     "mkdir",
     "rename",
@@ -43,9 +42,6 @@ const CHANGING: &[&str] = &[
     "remove-copied",
     "--end",
 ];
-
-/// The end of a command in a pod, as the kubelet tells it (k8s.io/apimachinery, `metav1.Status`).
-const END: &[u8] = b"\"status\":\"";
 
 pub struct ApiProxy {
     /// Leads to it and to nothing else.
@@ -134,26 +130,40 @@ impl Drop for ApiProxy {
 
 /// The request, in short, if it changes something.
 fn changing(bytes: &[u8]) -> Option<String> {
+    if let Some(words) = helper_request(bytes) {
+        let changes = words.split(' ').any(|word| CHANGING.contains(&word));
+        return changes.then(|| format!("helper {words}"));
+    }
     let text = String::from_utf8_lossy(bytes);
     let line = text.lines().next()?;
     let (verb, rest) = line.split_once(' ')?;
     let path = rest.split(' ').next()?;
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let words: Vec<&str> = query
-        .split('&')
-        .filter_map(|pair| pair.strip_prefix("command="))
-        .collect();
     let changes = match verb {
-        "GET" | "POST" if path.ends_with("/exec") => {
-            words.iter().any(|word| CHANGING.contains(word))
-        }
         // Reviews of rights change nothing, and neither does what is only tried.
         "POST" => !query.contains("dryRun") && !path.contains("authorization.k8s.io"),
         "DELETE" | "PUT" | "PATCH" => true,
         _ => false,
     };
     let what = path.rsplit("/kube-system/").next().unwrap_or(path);
-    changes.then(|| format!("{verb} {what} {}", words.join(" ")))
+    changes.then(|| format!("{verb} {what}"))
+}
+
+/// The arguments in an agent's start frame, if that begins this WebSocket message (RFC 6455, 5.2).
+fn helper_request(bytes: &[u8]) -> Option<String> {
+    let ([0x82, 0xfe, _, _, rest @ ..] | [0x82, 0x80..0xfe, rest @ ..]) = bytes else {
+        return None;
+    };
+    let (mask, masked) = rest.split_at_checked(4)?;
+    let unmasked = masked.iter().zip(mask.iter().cycle());
+    let payload: Vec<u8> = unmasked.map(|(byte, mask)| byte ^ mask).collect();
+    // Stream 0 of an exec is its input.
+    let [0, b'S', _, low, high, 0, 0, rest @ ..] = &payload[..] else {
+        return None;
+    };
+    let length = usize::from(u16::from_le_bytes([*low, *high]));
+    let words = String::from_utf8_lossy(&rest[..length.min(rest.len())]);
+    Some(words.replace('\0', " "))
 }
 
 fn carry(mut client: TcpStream, mut server: TcpStream, plan: &Plan) {
@@ -163,10 +173,12 @@ fn carry(mut client: TcpStream, mut server: TcpStream, plan: &Plan) {
         scope.spawn(|| {
             let mut bytes = [0; 65536];
             while let Ok(count @ 1..) = back_from.read(&mut bytes) {
-                // A command's first answer is that it begins.
+                // A helper command is done when the agent sends its exit frame.
                 let said = &bytes[..count];
                 let is_end = !is_command.load(Ordering::SeqCst)
-                    || said.windows(END.len()).any(|part| part == END);
+                    || said
+                        .windows(6)
+                        .any(|part| matches!(part, [b'X', _, _, 0, 0, 0]));
                 if is_end && is_due.swap(false, Ordering::SeqCst) {
                     (plan.act)();
                     break;
@@ -180,7 +192,7 @@ fn carry(mut client: TcpStream, mut server: TcpStream, plan: &Plan) {
         let mut bytes = [0; 65536];
         while let Ok(count @ 1..) = client.read(&mut bytes) {
             if let Some(request) = changing(&bytes[..count]) {
-                is_command.store(request.contains("/exec "), Ordering::SeqCst);
+                is_command.store(request.starts_with("helper "), Ordering::SeqCst);
                 let mut requests = plan.requests.lock().unwrap();
                 let is_it = match plan.which {
                     Which::Number(number) => requests.len() == number,

@@ -213,13 +213,6 @@ pub enum Outcome {
         #[serde(default)]
         absent: bool,
     },
-    /// Bytes of stdin became a file.
-    Receive {
-        /// The file.
-        path: String,
-        /// Its size in bytes.
-        bytes: u64,
-    },
     /// It runs and waits to be killed.
     Wait {},
     /// The connection stands (said on stderr).

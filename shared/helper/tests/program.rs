@@ -91,35 +91,6 @@ fn a_rename_never_replaces_anything() {
 }
 
 #[test]
-fn bytes_are_received_without_waiting_for_the_end_of_the_stream() {
-    let place = Place::new();
-    let path = place.path("received");
-    let mut child = Command::new(place.program)
-        .args(["receive", &path, "5", "--", "read", &path])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    // Held open: the program ends by the count.
-    let mut stdin = child.stdin.take().unwrap();
-    stdin.write_all(b"hello, and more").unwrap();
-    let output = child.wait_with_output().unwrap();
-    drop(stdin);
-    let lines = parse(&String::from_utf8(output.stdout).unwrap()).unwrap();
-    assert_eq!(read_content(&lines, &path).unwrap(), b"hello");
-    assert_eq!(
-        fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-        0o600
-    );
-    let short = Command::new(place.program)
-        .args(["receive", &path, "5"])
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    assert_eq!(short.status.code(), Some(1));
-}
-
-#[test]
 fn a_request_runs_to_its_end_after_the_connection_is_lost() {
     let place = Place::new();
     let wait_for = |name: &str| {

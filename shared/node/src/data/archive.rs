@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster::machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::aside_dir::uncopyable;
@@ -95,7 +96,7 @@ pub async fn copy_away(
             let words = ["remove-aside", &target, "--", "mkdir", &target];
             check(runner.place(), runner.run(&words, None).await?)?;
             let note = format!("{target}/{ORIGIN}");
-            let words = ["write", &note, "--from", runner.content_path()];
+            let words = ["write", &note, "--from", HELPER_INPUT];
             let text = format!("{}\n", aside.origin);
             let lines = runner.run(&words, Some(text.as_bytes())).await?;
             check(runner.place(), lines)?;

@@ -87,18 +87,17 @@ impl HelperRunner for TestRunner {
         if self.death == KillPoint::Before(number) {
             return Err(Self::dead());
         }
-        if let Some(content) = content {
-            fs::write(&self.content, content).unwrap();
-        }
-        let output = Command::new(program()).args(words).output().unwrap();
+        fs::write(&self.content, content.unwrap_or_default()).unwrap();
+        let stdin = File::open(&self.content).unwrap();
+        let output = Command::new(program())
+            .args(words)
+            .stdin(stdin)
+            .output()
+            .unwrap();
         if self.death == KillPoint::After(number) {
             return Err(Self::dead());
         }
         Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
-    }
-
-    fn content_path(&self) -> &str {
-        &self.content
     }
 
     async fn program_version(&self, _: &str) -> Result<String, NodeError> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use cluster::machine::HELPER_INPUT;
 use diagnosis::model::{Refusal, RefusalId};
 use node_helper::Outcome;
 
@@ -82,8 +83,7 @@ async fn write(
     new: bool,
 ) -> Result<bool, NodeError> {
     let path = places.beside(name);
-    let from = runner.content_path();
-    let mut words = vec!["write", &path, "--from", from, "--mode", "600"];
+    let mut words = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
     if new {
         words.push("--new");
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use cluster::machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome};
 
 use super::names;
@@ -41,7 +42,7 @@ pub async fn replace_settings_file(
         let lines = runner.run(&words, None).await?;
         check(runner.place(), lines)?;
     }
-    let words = ["write", path, "--from", runner.content_path()];
+    let words = ["write", path, "--from", HELPER_INPUT];
     let lines = runner.run(&words, Some(text.as_bytes())).await?;
     check(runner.place(), lines)?;
     Ok(kept)

@@ -23,8 +23,8 @@ use super::manifest::Manifest;
 use super::names;
 use super::node::StaticPodNode;
 use super::pod_watch::MirrorPod;
-use crate::transport::MachineRunner;
 use crate::transport::pod::{self, PodRunner};
+use crate::transport::{Connections, MachineRunner};
 use crate::{MemberManager, NodeError, NodeKind, NodeRequest};
 use base::retry::Retry;
 
@@ -237,6 +237,7 @@ async fn open(
         files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),
         folders: RefCell::new(folders),
+        connections: Connections::new(),
         target,
     };
     Ok(StaticPodNode::new(

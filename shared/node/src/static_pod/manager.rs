@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use cluster::machine::HELPER_INPUT;
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome};
 use serde_json::json;
@@ -148,7 +149,6 @@ impl MemberManager for StaticPodNode {
                 .ok_or_else(|| self.unexpected("its manifest is gone"))?;
             let text = edit_manifest(template, new).map_err(|error| self.unexpected(error))?;
             let (staged, like) = (names::staged(), names::stopped());
-            let from = self.runner.content_path();
             let words = [
                 "mkdir",
                 names::BACKUP_DIR,
@@ -156,7 +156,7 @@ impl MemberManager for StaticPodNode {
                 "write",
                 &staged,
                 "--from",
-                from,
+                HELPER_INPUT,
                 "--like",
                 &like,
             ];

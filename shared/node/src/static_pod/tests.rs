@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use cluster::kubernetes::EtcdPod;
+use cluster::machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;
@@ -25,7 +26,6 @@ const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  
                    volumeMounts:\n    - mountPath: /var/lib/etcd\n      name: data\n  volumes:\n  \
                    - name: data\n    hostPath:\n      path: /var/lib/etcd\n";
 const STAMP: &str = "20261122T101530Z";
-const CONTENT: &str = "/content";
 const DATABASE: &str = "/var/lib/etcd/member/snap/db";
 
 /// The node's state, which outlives the tool.
@@ -100,8 +100,8 @@ impl Disk {
                 }
                 None => failed(2),
             },
-            ["write", path, "--from", CONTENT, ..] => {
-                let text = files.get(CONTENT).cloned().unwrap();
+            ["write", path, "--from", HELPER_INPUT, ..] => {
+                let text = files.get(HELPER_INPUT).cloned().unwrap();
                 files.insert(path.to_owned(), text);
                 format!(r#"{{"did":"write","path":"{path}","ok":true,"bytes":1}}"#)
             }
@@ -150,7 +150,8 @@ impl HelperRunner for TestRunner {
 
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         if let Some(bytes) = content {
-            self.disk.put(CONTENT, std::str::from_utf8(bytes).unwrap());
+            self.disk
+                .put(HELPER_INPUT, std::str::from_utf8(bytes).unwrap());
         }
         let mut said = String::new();
         for command in words.split(|word| *word == "--") {
@@ -164,10 +165,6 @@ impl HelperRunner for TestRunner {
             }
         }
         Ok(node_helper::parse(&said).unwrap())
-    }
-
-    fn content_path(&self) -> &str {
-        CONTENT
     }
 
     async fn program_version(&self, _: &str) -> Result<String, NodeError> {
@@ -273,7 +270,7 @@ async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work()
         assert!(!seen.is_held, "{effects}");
         // Only the new manifest and the backup of the old one remain.
         let kept = names::kept(STAMP);
-        let wanted = [CONTENT, &kept, &manifest(), DATABASE].map(str::to_owned);
+        let wanted = [&kept, &manifest(), HELPER_INPUT, DATABASE].map(str::to_owned);
         assert_eq!(disk.names(), wanted, "{effects}");
         assert_eq!(disk.files.borrow()[&kept], OLD, "{effects}");
     }

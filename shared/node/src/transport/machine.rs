@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::machine::{HELPER_INPUT, Machine};
+use cluster::machine::{CommandOutput, Machine};
 use node_helper::Outcome;
 
 use super::lock_holders;
@@ -60,6 +60,14 @@ impl MachineRunner {
         Ok(String::new())
     }
 
+    /// Parses the helper's output, unless it is incomplete.
+    pub(super) fn lines(&self, output: &CommandOutput) -> Result<Vec<Outcome>, NodeError> {
+        if output.code.is_none() {
+            return Err(self.unexpected("the node helper was killed"));
+        }
+        self.parse(&String::from_utf8_lossy(&output.stdout))
+    }
+
     fn parse(&self, text: &str) -> Result<Vec<Outcome>, NodeError> {
         let lines = node_helper::parse(text).map_err(|error| self.unexpected(error))?;
         if lines.is_empty() {
@@ -83,15 +91,7 @@ impl HelperRunner for MachineRunner {
 
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let helper = self.machine.run_helper(words, content.unwrap_or_default());
-        let output = self.call(helper).await?;
-        if output.code.is_none() {
-            return Err(self.unexpected("the node helper was killed"));
-        }
-        self.parse(&String::from_utf8_lossy(&output.stdout))
-    }
-
-    fn content_path(&self) -> &str {
-        HELPER_INPUT
+        self.lines(&self.call(helper).await?)
     }
 
     /// The binary is inside an image, so the version is taken from the log instead.
@@ -173,7 +173,7 @@ mod tests {
 
         // Shorter content replaces longer content completely.
         let file = folder.path().join("f").display().to_string();
-        let words = ["write", &file, "--from", runner.content_path()];
+        let words = ["write", &file, "--from", cluster::machine::HELPER_INPUT];
         for content in ["a longer text", "short"] {
             runner.run(&words, Some(content.as_bytes())).await.unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), content);

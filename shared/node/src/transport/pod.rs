@@ -10,18 +10,16 @@ use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
 use cluster::kubernetes::KubeTarget;
 use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use cluster::machine::CommandOutput;
 use diagnosis::model::Refusal;
 use jiff::Timestamp;
 use node_helper::Outcome;
 
-use super::lock_holders;
-use super::runner::HelperRunner;
+use super::machine::{DEADLINE, REQUEST_AGENT};
+use super::{Connections, HelperRunner, MachineRunner, lock_holders};
 use crate::NodeError;
 
 const NAMESPACE: &str = "kube-system";
-/// Where content to be written lies in the pod's own file system.
-const CONTENT: &str = "/.kubectl-etcd-content";
-const DEADLINE: Duration = Duration::from_secs(120);
 /// How often a read is tried with the short deadline, before a last attempt with the full one.
 const READ_ATTEMPTS: u32 = 2;
 const READ_DEADLINE: Duration = Duration::from_secs(15);
@@ -50,6 +48,7 @@ pub struct PodRunner {
     pub files: Vec<String>,
     /// Makes the pod's name unique to this command.
     pub created: Timestamp,
+    pub connections: Connections<()>,
 }
 
 impl PodRunner {
@@ -79,10 +78,41 @@ impl PodRunner {
         format!("kubectl-etcd-lock-{}", safe_name(&self.node))
     }
 
-    /// The pod that serves requests. It is created unless it is running.
-    async fn pod(&self) -> Result<HelperPod, NodeError> {
-        let spec = self.spec(self.name(), &["wait"], Some(LIFE_SECONDS));
-        Ok(HelperPod::start(&self.target, &spec, &self.program).await?)
+    /// Sends a request once. Without a connection, it first creates the pod unless that is running.
+    async fn attempt(
+        &self,
+        words: &[&str],
+        content: &[u8],
+        deadline: Duration,
+    ) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
+        let machine = match self.connections.take(|()| true) {
+            Some(((), machine)) => machine,
+            None => {
+                let spec = self.spec(self.name(), &["wait"], Some(LIFE_SECONDS));
+                let pod = HelperPod::start(&self.target, &spec, &self.program).await?;
+                pod.machine(&REQUEST_AGENT, deadline).await?
+            }
+        };
+        let response = tokio::time::timeout(deadline, machine.run_helper(words, content)).await;
+        let node = self.node.clone();
+        let Ok(Ok(output)) = response else {
+            return Err(HelperPodError::NoResponse { node });
+        };
+        self.connections.put((), Arc::clone(&machine));
+        let place = self.place.clone();
+        Ok((MachineRunner { place, machine }, output))
+    }
+
+    /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
+    /// first attempts give up early and reconnect.
+    async fn read(&self, words: &[&str]) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
+        for _ in 0..READ_ATTEMPTS {
+            match self.attempt(words, &[], READ_DEADLINE).await {
+                Err(error) if error.is_unanswered() => {}
+                result => return result,
+            }
+        }
+        self.attempt(words, &[], DEADLINE).await
     }
 }
 
@@ -106,6 +136,7 @@ impl HelperRunner for PodRunner {
         if wanted == *self.folders.borrow() {
             return Ok(());
         }
+        self.connections.close_all();
         let old = self.name();
         HelperPod::remove_named(&self.target, NAMESPACE, &old, &self.node).await?;
         self.folders.replace(wanted);
@@ -113,33 +144,28 @@ impl HelperRunner for PodRunner {
     }
 
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        let pod = self.pod().await?;
-        let content = content.map(|bytes| (CONTENT, bytes));
-        // A request through an API server that disappears is never answered, so reads are retried early.
-        let mut tries = if is_repeatable(words) {
-            READ_ATTEMPTS
+        let (runner, output) = if is_repeatable(words) {
+            self.read(words).await?
         } else {
-            0
+            // A change is sent only once, so first make sure that the connection still works.
+            self.read(&["version"]).await?;
+            self.attempt(words, content.unwrap_or_default(), DEADLINE)
+                .await?
         };
-        while tries > 0 {
-            tries -= 1;
-            match pod.run(words, content, READ_DEADLINE).await {
-                Err(error) if error.is_unanswered() => {}
-                answer => return Ok(answer?),
-            }
-        }
-        Ok(pod.run(words, content, DEADLINE).await?)
-    }
-
-    fn content_path(&self) -> &str {
-        CONTENT
+        runner.lines(&output)
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
-        let pod = self.pod().await?;
-        let words = [program, "--version"];
-        let output = pod.exec_patiently(&words, None, DEADLINE).await?;
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        let (runner, output) = self
+            .read(&["cat", "/proc/self/environ", "0", "65536"])
+            .await?;
+        let environment = String::from_utf8_lossy(&output.stdout);
+        let path = environment
+            .split('\0')
+            .find_map(|pair| pair.strip_prefix("PATH="));
+        runner
+            .version_in_image(program, path.unwrap_or_default())
+            .await
     }
 
     async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {

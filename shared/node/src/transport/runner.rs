@@ -13,7 +13,7 @@ pub trait HelperRunner {
 
     /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
     /// line of output, including that of a failed command. The helper can read `content` at
-    /// [`content_path`](Self::content_path).
+    /// [`HELPER_INPUT`](cluster::machine::HELPER_INPUT).
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
 
     /// The helper's image, if it can differ from the member's.
@@ -35,9 +35,6 @@ pub trait HelperRunner {
     async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
         Ok(folder.to_owned())
     }
-
-    /// Where the program finds the content that [`run`](Self::run) was given.
-    fn content_path(&self) -> &str;
 
     /// The output of `program --version` in the helper's image, without etcd's environment variables.
     async fn program_version(&self, program: &str) -> Result<String, NodeError>;

@@ -52,7 +52,7 @@ pub async fn read(
     for files in paths(pod) {
         let mut words = vec!["sh", "-c", SCRIPT, "sh"];
         words.extend(files.iter().map(String::as_str));
-        let output = exec(target, &at, &words, None, deadline)
+        let output = exec(target, &at, &words, deadline)
             .await
             .map_err(Unread::Refused)?;
         if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {

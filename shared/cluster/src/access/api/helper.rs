@@ -6,17 +6,22 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
 use net::{Pem, TlsMaterial};
+use tokio::time::timeout;
 
-use super::{certificates, manifests};
+use super::certificates;
 use crate::access::Settings;
+use crate::access::source::machine::manifest_folder;
 use crate::kubernetes::discovery::Discovered;
 use crate::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
 use crate::kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
+use crate::machine::Machine;
 
 /// A helper that nobody removes ends itself after this long.
 const LIFE_SECONDS: u64 = 900;
-/// Reading three small files.
+/// The time for starting the helper, and for reading a few small files with it.
 const DEADLINE: Duration = Duration::from_secs(30);
+/// The kubelet's `staticPodPath` as kubeadm sets it.
+const MANIFESTS: &str = "/etc/kubernetes/manifests";
 /// Where the helper is made.
 const NAMESPACE: &str = "kube-system";
 
@@ -106,7 +111,7 @@ pub async fn open(
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
     });
     if has_manifests {
-        folders.push(manifests::FOLDER.to_owned());
+        folders.push(MANIFESTS.to_owned());
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
@@ -134,21 +139,27 @@ pub async fn open(
         }
         started => started?,
     };
+    let machine = helper.machine(&["agent"], DEADLINE).await?;
     let mut tls = given.clone();
     if tls.cert.is_none() {
-        for paths in &files {
-            if let Some(read) = material(&helper, paths, &node.name).await? {
-                tls.ca = tls.ca.or(read.ca);
-                tls.cert = read.cert;
-                tls.key = read.key;
-                break;
-            }
+        let read = timeout(DEADLINE, material(machine.as_ref(), &files, &node.name)).await;
+        let read = read.ok().filter(|_| machine.check_connection().is_ok());
+        let node = node.name.clone();
+        if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
+            tls.ca = tls.ca.or(Some(ca));
+            (tls.cert, tls.key) = (Some(cert), Some(key));
         }
     }
-    let manifests = match spec.folders.iter().any(|f| f == manifests::FOLDER) {
-        true => manifests::read(&helper, &node.name).await,
-        false => None,
-    };
+    // The other checks do not need the manifests, so a failure is not an error.
+    let mut manifests = None;
+    if spec.folders.iter().any(|folder| folder == MANIFESTS)
+        && let Ok(Some(mut folder)) =
+            timeout(DEADLINE, manifest_folder::load(machine.as_ref(), MANIFESTS)).await
+        && machine.check_connection().is_ok()
+    {
+        folder.node = Some(node.name.clone());
+        manifests = Some(folder);
+    }
     Ok(OnNode {
         pod: helper,
         node: node.name.clone(),
@@ -186,42 +197,19 @@ fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec
         .map_err(ShownError::failed)
 }
 
-async fn material(
-    helper: &HelperPod,
-    paths: &[String; 3],
-    node: &str,
-) -> Result<Option<TlsMaterial>, ShownError> {
-    let [ca, cert, key] = paths;
-    let words = [
-        "read",
-        ca,
-        "--if-there",
-        "--",
-        "read",
-        cert,
-        "--if-there",
-        "--",
-        "read",
-        key,
-        "--if-there",
-    ];
-    let lines = helper.run(&words, None, DEADLINE).await?;
-    let pem = |path: &String| {
-        let text = node_helper::read_content(&lines, path)?;
-        Some(Pem {
-            origin: format!("{path} on node {node}"),
-            text,
-        })
-    };
-    Ok(match (pem(ca), pem(cert), pem(key)) {
-        (Some(ca), Some(cert), Some(key)) => Some(TlsMaterial {
-            ca: Some(ca),
-            cert: Some(cert),
-            key: Some(key),
-            insecure: false,
-        }),
-        _ => None,
-    })
+/// The first set of CA, certificate and key that can be read completely.
+async fn material(machine: &dyn Machine, files: &[[String; 3]], node: &str) -> Option<[Pem; 3]> {
+    for [ca, cert, key] in files {
+        let read = |path| async move {
+            let text = machine.read_text(path).await?.into_bytes();
+            let origin = format!("{path} on node {node}");
+            std::io::Result::Ok(Pem { origin, text })
+        };
+        if let Ok(pems) = tokio::try_join!(read(ca.as_str()), read(cert), read(key)) {
+            return Some(pems.into());
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 mod certificates;
 pub mod etcdctl;
 mod helper;
-mod manifests;
 mod open;
 pub(super) mod pods;
 mod reach;

@@ -16,7 +16,6 @@ use crate::access::Settings;
 use crate::access::client_certificate;
 use crate::etcd::StreamFactory;
 use crate::kubernetes::discovery::{Discovered, Runs};
-use crate::kubernetes::helper_pod::HelperStreams;
 use crate::kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
 
 /// How the members are reached where only the Kubernetes API told of them.
@@ -154,7 +153,7 @@ async fn by_helper(
     let has_certificate = helper.tls.cert.is_some();
     let streams = PodStreams::new(Arc::clone(target), &found.etcd.pods);
     let streams = streams.with_nodes(&found.observation);
-    let streams = streams.or_by(HelperStreams::new(helper.pod));
+    let streams = streams.or_by(helper.pod);
     let mut way = ApiWay {
         via: Via::ApiHelper,
         tls: helper.tls,

@@ -8,12 +8,14 @@ use async_trait::async_trait;
 use diagnosis::model::{Distribution, KubernetesObservation};
 
 use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
-use crate::kubernetes::helper_pod::HelperStreams;
+use crate::kubernetes::helper_pod::HelperPod;
 use crate::kubernetes::pods::port_forward;
 use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
 
 /// What the API server and a busy kubelet take to open a session.
 const OVERHEAD: Duration = Duration::from_secs(4);
+/// What they and the runtime take to start the helper in its pod.
+const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
 /// Of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";
@@ -27,7 +29,7 @@ pub struct PodStreams {
     /// The same for pods that the kubelets are yet to make, such as that of a member being replaced.
     expected: BTreeMap<String, (String, String)>,
     /// For addresses at which there is no pod: from another pod's node.
-    helper: Option<HelperStreams>,
+    helper: Option<HelperPod>,
 }
 
 impl PodStreams {
@@ -61,7 +63,7 @@ impl PodStreams {
     /// The same, with a helper pod for members whose own pods are not there. A forward costs a
     /// fraction of an exec, so it comes first.
     #[must_use]
-    pub fn or_by(mut self, helper: HelperStreams) -> Self {
+    pub fn or_by(mut self, helper: HelperPod) -> Self {
         self.helper = Some(helper);
         self
     }
@@ -74,7 +76,7 @@ impl StreamFactory for PodStreams {
         let known = self.pods.get(&endpoint.host);
         let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
             if let Some(helper) = &self.helper {
-                return helper.open(endpoint).await;
+                return helper.connect(endpoint).await;
             }
             return Err(EtcdError::NoRoute {
                 endpoint: name,
@@ -84,7 +86,7 @@ impl StreamFactory for PodStreams {
         match port_forward(&self.target, namespace, pod, endpoint.port).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => match &self.helper {
-                Some(helper) if known.is_none() => helper.open(endpoint).await,
+                Some(helper) if known.is_none() => helper.connect(endpoint).await,
                 _ => Err(not_forwarded(name, &error)),
             },
         }
@@ -92,7 +94,7 @@ impl StreamFactory for PodStreams {
 
     fn overhead(&self) -> Duration {
         match &self.helper {
-            Some(helper) => helper.overhead(),
+            Some(_) => EXEC_OVERHEAD,
             None => OVERHEAD,
         }
     }

@@ -88,11 +88,9 @@ pub enum HelperPodError {
         /// The API server's words.
         message: String,
     },
-    /// The connection to the helper ended before its answer.
-    #[error(
-        "the connection to the helper pod on node {node} closed before the response was complete"
-    )]
-    CutOff {
+    /// A request timed out, or the connection was lost before the response was complete.
+    #[error("the helper pod on node {node} did not respond, or the connection to it was lost")]
+    NoResponse {
         /// Node.
         node: String,
     },
@@ -157,7 +155,7 @@ impl HelperPodError {
     pub fn is_unanswered(&self) -> bool {
         matches!(
             self,
-            Self::Api(KubeError::TimedOut { .. }) | Self::CutOff { .. }
+            Self::Api(KubeError::TimedOut { .. }) | Self::NoResponse { .. }
         )
     }
 
@@ -173,7 +171,7 @@ impl HelperPodError {
             }
             Self::Api(_)
             | Self::KubeletAway { .. }
-            | Self::CutOff { .. }
+            | Self::NoResponse { .. }
             | Self::Stays { .. }
             | Self::Ended { .. } => None,
         }
@@ -191,7 +189,7 @@ impl Explain for HelperPodError {
         match self {
             Self::Api(error) => error.kind(),
             Self::KubeletAway { .. }
-            | Self::CutOff { .. }
+            | Self::NoResponse { .. }
             | Self::Stays { .. }
             | Self::Ended { .. } => Kind::Failed,
             _ => Kind::Refused,
@@ -225,7 +223,7 @@ impl Explain for HelperPodError {
                  mounted. If etcd's data is permanently lost, or the path is that of `--aside-dir`, \
                  create an empty directory with mode 700.".to_owned(),
             Self::NotStarted { node, .. } => format!("{NO_POD}. To find out why the pod did not start, run:\n  kubectl describe node {node}"),
-            Self::KubeletAway { .. } | Self::CutOff { .. } | Self::Stays { .. } =>
+            Self::KubeletAway { .. } | Self::NoResponse { .. } | Self::Stays { .. } =>
                 "Completed steps are kept. Before you resume, check the kubelet on the node:\n  \
                  systemctl status kubelet".to_owned(),
             Self::NotSeen { .. } => format!(

@@ -10,11 +10,9 @@ mod manifest;
 mod patience;
 mod pod;
 mod removal;
-mod streams;
 
 pub use error::HelperPodError;
 pub use manifest::{HelperPodSpec, PROGRAM, config_map, pod as manifest, safe_name};
 pub use patience::patiently;
 pub use pod::HelperPod;
 pub use removal::{remove_all, remove_ended, remove_of_run};
-pub use streams::HelperStreams;

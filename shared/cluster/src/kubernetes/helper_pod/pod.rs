@@ -13,8 +13,10 @@ use serde_json::Value;
 use super::patience::{PAUSE, may_retry, patiently};
 use super::removal::{get, is_unseen, remove};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, live, manifest};
-use crate::kubernetes::pods::{ExecOutput, Execution, exec, log_tail, pod_events};
+use crate::etcd::{Endpoint, EtcdError, Stream};
+use crate::kubernetes::pods::{Execution, exec_agent, log_tail, pod_events};
 use crate::kubernetes::{KubeError, KubeTarget};
+use crate::machine::{Machine, Socket};
 
 /// A kubelet that has the image starts a pod in some seconds; a busy one takes longer.
 const START: Duration = Duration::from_secs(90);
@@ -77,18 +79,7 @@ impl HelperPod {
         live::forget(&self.namespace, &self.name);
     }
 
-    /// Its node.
-    pub fn node(&self) -> &str {
-        &self.node
-    }
-
-    /// The API server.
-    pub fn target(&self) -> &Arc<KubeTarget> {
-        &self.target
-    }
-
-    /// Where its programs are started.
-    pub fn at(&self) -> Execution<'_> {
+    fn at(&self) -> Execution<'_> {
         Execution {
             namespace: &self.namespace,
             pod: &self.name,
@@ -117,44 +108,24 @@ impl HelperPod {
         remove(&self.target, &self.namespace, &self.name, &self.node).await
     }
 
-    /// Runs the helper program and reads its lines; `content` is received into `path` before.
+    /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
+    /// the API server is briefly unavailable.
     ///
     /// # Errors
-    /// The API server or the kubelet refuses, or the program could not run.
-    pub async fn run(
+    /// The API server or the kubelet refuses, or the helper does not start within the deadline.
+    pub async fn machine(
         &self,
-        words: &[&str],
-        content: Option<(&str, &[u8])>,
+        agent: &[&str],
         deadline: Duration,
-    ) -> Result<Vec<Outcome>, HelperPodError> {
-        let length = content.map(|(_, bytes)| bytes.len().to_string());
-        let mut all = vec![PROGRAM];
-        if let (Some((path, _)), Some(length)) = (content, &length) {
-            all.extend(["receive", path, length, "--"]);
-        }
-        all.extend(words);
-        let stdin = content.map(|(_, bytes)| bytes);
-        let output = self.exec_patiently(&all, stdin, deadline).await?;
-        lines_of(&output, &self.node)
-    }
-
-    /// Runs any program of the pod once.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    pub async fn exec_patiently(
-        &self,
-        words: &[&str],
-        stdin: Option<&[u8]>,
-        deadline: Duration,
-    ) -> Result<ExecOutput, HelperPodError> {
+    ) -> Result<Arc<dyn Machine>, HelperPodError> {
+        let words = [&[PROGRAM], agent].concat();
         let began = Instant::now();
         loop {
-            match exec(&self.target, &self.at(), words, stdin, deadline).await {
-                Ok(output) => {
+            match exec_agent(&self.target, &self.at(), &words, deadline).await {
+                Ok(machine) => {
                     live::reached(&self.namespace, &self.name, true);
                     self.target.has_run_helper.store(true, Ordering::Relaxed);
-                    return Ok(output);
+                    return Ok(machine);
                 }
                 Err(error) if may_retry(&self.target, &error, began) => {
                     tokio::time::sleep(PAUSE * 2).await;
@@ -169,6 +140,29 @@ impl HelperPod {
                 }
             }
         }
+    }
+
+    /// Connects from the pod's node to an endpoint. Each connection has its own exec, so that a failed
+    /// API server affects only the connections that go through it.
+    pub(crate) async fn connect(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let no_route = |why: String| EtcdError::NoRoute {
+            endpoint: endpoint.to_string(),
+            why,
+        };
+        let machine = exec_agent(&self.target, &self.at(), &[PROGRAM, "agent"], START).await;
+        let machine = machine.map_err(|error| no_route(error.to_string()))?;
+        let stream = machine
+            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+            .await;
+        stream.map_err(
+            |error| match EtcdError::from_io(&endpoint.to_string(), &error) {
+                // Most etcd images have no resolver, so this says nothing about the name.
+                EtcdError::Dns { .. } => {
+                    no_route("the helper pod cannot resolve host names".to_owned())
+                }
+                error => error,
+            },
+        )
     }
 
     /// The first lines that it wrote itself.
@@ -375,33 +369,6 @@ impl HelperPod {
     }
 }
 
-/// What the helper program said, where that is all of it: without an exit code the connection ended first,
-/// and half a list of files would pass for the whole.
-fn lines_of(output: &ExecOutput, node: &str) -> Result<Vec<Outcome>, HelperPodError> {
-    if output.code.is_none() && !output.stdout.is_empty() {
-        return Err(HelperPodError::CutOff {
-            node: node.to_owned(),
-        });
-    }
-    let unreadable = |why: String| HelperPodError::Ended {
-        node: node.to_owned(),
-        why,
-    };
-    let text = String::from_utf8_lossy(&output.stdout);
-    let mut lines = node_helper::parse(&text).map_err(|error| unreadable(error.to_string()))?;
-    if matches!(lines.first(), Some(Outcome::Receive { .. })) {
-        lines.remove(0);
-    }
-    if lines.is_empty() {
-        return Err(unreadable(format!(
-            "the helper binary could not run: {} {}",
-            output.message,
-            output.stderr.trim()
-        )));
-    }
-    Ok(lines)
-}
-
 /// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
 /// plugin/pkg/admission/alwayspullimages/admission.go).
 fn pulls(pod: &Pod) -> bool {
@@ -478,22 +445,6 @@ mod tests {
             let pod: Pod = serde_json::from_value(pod).unwrap();
             assert_eq!(pulls(&pod), want, "{policy}");
         }
-    }
-
-    #[test]
-    fn an_answer_that_was_cut_off_is_none() {
-        let output = |stdout: &str, code| ExecOutput {
-            stdout: stdout.as_bytes().to_vec(),
-            code,
-            ..ExecOutput::default()
-        };
-        let first = "{\"did\":\"mkdir\",\"path\":\"/a\",\"ok\":true,\"made\":true}\n";
-        assert_eq!(lines_of(&output(first, Some(0)), "n1").unwrap().len(), 1);
-        // What came after it may have been done or not.
-        let cut = lines_of(&output(first, None), "n1").unwrap_err();
-        assert!(cut.is_unanswered(), "{cut}");
-        let never_ran = lines_of(&output("", None), "n1").unwrap_err();
-        assert!(!never_ran.is_unanswered(), "{never_ran}");
     }
 
     #[test]

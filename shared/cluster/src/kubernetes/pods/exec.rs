@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
 use crate::kubernetes::{KubeError, KubeTarget};
+use crate::machine::{Machine, over_agent};
 
 /// How much of each stream waits in memory.
 const BUFFER_BYTES: usize = 256 * 1024;
@@ -48,13 +51,45 @@ impl Execution<'_> {
     fn what(&self) -> String {
         format!("an exec in pod {}/{}", self.namespace, self.pod)
     }
+
+    async fn within<T>(
+        &self,
+        target: &KubeTarget,
+        deadline: Duration,
+        call: impl Future<Output = Result<T, KubeError>>,
+    ) -> Result<T, KubeError> {
+        timeout(deadline, call).await.unwrap_or_else(|_| {
+            Err(KubeError::TimedOut {
+                server: target.server.clone(),
+                what: self.what(),
+                seconds: deadline.as_secs(),
+            })
+        })
+    }
+
+    /// Waits for the exit code and the message that end the exec.
+    async fn ended(
+        &self,
+        target: &KubeTarget,
+        status: Option<impl Future<Output = Option<Status>>>,
+    ) -> Result<(Option<i32>, String), KubeError> {
+        let status = OptionFuture::from(status).await.flatten();
+        let (code, message) = outcome(status.as_ref());
+        if code.is_none() && is_undialled(&message) {
+            // This is how older API servers report it.
+            return Err(KubeError::Answered {
+                server: target.server.clone(),
+                what: self.what(),
+                code: 500,
+                reason: "InternalError".to_owned(),
+                message: format!("error dialing backend: {message}"),
+            });
+        }
+        Ok((code, message))
+    }
 }
 
-/// Starts a program; its streams are the caller's.
-///
-/// # Errors
-/// The API server or the kubelet refuses; the container does not run.
-pub async fn start(
+async fn start(
     target: &KubeTarget,
     at: &Execution<'_>,
     words: &[&str],
@@ -75,33 +110,57 @@ pub async fn start(
         .map_err(|error| KubeError::from_request(&target.server, &at.what(), &error))
 }
 
-/// Runs a program to its end. What it is given on stdin is exactly these bytes: the stream cannot be
-/// closed from here on older servers, so the program must know where they end.
+/// Starts the node helper with the command line `words`, which must make it an agent.
 ///
 /// # Errors
-/// As [`start`]; it does not end within the deadline.
+/// The API server or the kubelet refuses, or the helper does not start within the deadline.
+pub async fn exec_agent(
+    target: &KubeTarget,
+    at: &Execution<'_>,
+    words: &[&str],
+    deadline: Duration,
+) -> Result<Arc<dyn Machine>, KubeError> {
+    let connect = async {
+        let mut process = start(target, at, words, true).await?;
+        let status = process.take_status();
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        // Dropping the process closes the exec, so this task owns it until either side is done.
+        tokio::spawn(async move {
+            let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
+            let (mut input, mut output) = tokio::io::split(far);
+            tokio::select! {
+                copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
+                copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
+            }
+        });
+        let (stdout, stdin) = tokio::io::split(near);
+        let name = format!("pod {}/{}", at.namespace, at.pod);
+        match over_agent(name, stdout, stdin).await {
+            Ok(machine) => Ok(machine),
+            Err(error) => Err(KubeError::Other {
+                server: target.server.clone(),
+                what: at.what(),
+                why: format!("{error}: {}", at.ended(target, status).await?.1),
+            }),
+        }
+    };
+    at.within(target, deadline, connect).await
+}
+
+/// Runs a program to its end, without input.
+///
+/// # Errors
+/// The API server or the kubelet refuses, or the program does not end within the deadline.
 pub async fn exec(
     target: &KubeTarget,
     at: &Execution<'_>,
     words: &[&str],
-    stdin: Option<&[u8]>,
     deadline: Duration,
 ) -> Result<ExecOutput, KubeError> {
     let run = async {
-        let mut process = start(target, at, words, stdin.is_some()).await?;
+        let mut process = start(target, at, words, false).await?;
         let status = process.take_status();
-        let writer = process.stdin();
         let (stdout, stderr) = (process.stdout(), process.stderr());
-        let feed = async {
-            if let (Some(mut writer), Some(bytes)) = (writer, stdin) {
-                // A program that ends early says why itself.
-                let _ = writer.write_all(bytes).await;
-                let _ = writer.flush().await;
-                // Held until the program has ended: on newer servers a drop closes the stream.
-                return Some(writer);
-            }
-            None
-        };
         let read_out = async {
             let mut bytes = Vec::new();
             if let Some(mut stdout) = stdout {
@@ -116,23 +175,8 @@ pub async fn exec(
             }
             String::from_utf8_lossy(&bytes).into_owned()
         };
-        let (fed, stdout, stderr) = tokio::join!(feed, read_out, read_err);
-        let status = match status {
-            Some(status) => status.await,
-            None => None,
-        };
-        drop(fed);
-        let (code, message) = outcome(status.as_ref());
-        if code.is_none() && is_undialled(&message) {
-            // As older API servers say it.
-            return Err(KubeError::Answered {
-                server: target.server.clone(),
-                what: at.what(),
-                code: 500,
-                reason: "InternalError".to_owned(),
-                message: format!("error dialing backend: {message}"),
-            });
-        }
+        let (stdout, stderr) = tokio::join!(read_out, read_err);
+        let (code, message) = at.ended(target, status).await?;
         Ok(ExecOutput {
             stdout,
             stderr,
@@ -140,13 +184,7 @@ pub async fn exec(
             message,
         })
     };
-    timeout(deadline, run).await.unwrap_or_else(|_| {
-        Err(KubeError::TimedOut {
-            server: target.server.clone(),
-            what: at.what(),
-            seconds: deadline.as_secs(),
-        })
-    })
+    at.within(target, deadline, run).await
 }
 
 /// Whether the API server did not reach the kubelet, so that nothing was run. From 1.30 on it takes the

@@ -14,7 +14,6 @@ mod machine;
 mod mkdir;
 mod probe;
 mod read;
-mod receive;
 mod release;
 mod remove_aside;
 mod remove_copied;
@@ -62,7 +61,6 @@ pub fn run(words: Words) -> i32 {
         b"mkdir" => mkdir::run(words),
         b"exec" => exec::run(words),
         b"connect" => connect::run(words),
-        b"receive" => receive::run(words),
         b"wait" => wait::run(),
         b"agent" => agent::run(words),
         b"append" => machine::run(words, transfer::append),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::machine::{self, HELPER_INPUT, Machine};
+use cluster::machine::{self, Machine};
 use containers::docker::{Engine, EngineError};
 use node_helper::Outcome;
 use serde_json::{Value, json};
@@ -57,10 +57,6 @@ impl HelperRunner for DockerRunner<'_> {
             |helper: &HelperContainer| helper.image == self.image && helper.mounts == self.mounts;
         self.request(is_suitable, async |runner| runner.run(words, content).await)
             .await
-    }
-
-    fn content_path(&self) -> &str {
-        HELPER_INPUT
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {

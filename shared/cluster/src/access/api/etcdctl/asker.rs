@@ -290,7 +290,7 @@ impl PodAsker {
         };
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let deadline = self.dial_timeout + self.command_timeout + OVERHEAD;
-        exec(&self.target, &at, &words, None, deadline).await
+        exec(&self.target, &at, &words, deadline).await
     }
 
     /// The pod at the endpoint's address, else any that runs.

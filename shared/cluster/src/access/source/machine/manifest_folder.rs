@@ -13,7 +13,7 @@ pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
 
 /// What one file of a static pod folder is to the kubelet; nothing where it does not concern etcd
 /// or the kubelet passes it over.
-pub fn parse(name: &str, text: &str) -> Option<ManifestFile> {
+fn parse(name: &str, text: &str) -> Option<ManifestFile> {
     // k8s pkg/kubelet/config/file_linux.go: every file that does not begin with a dot.
     if name.starts_with('.') {
         return None;
@@ -53,7 +53,7 @@ fn is_pod(value: &serde_json::Value) -> bool {
 }
 
 /// Reads the kubelet's static pod directory.
-pub(super) async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFolder> {
+pub async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFolder> {
     let read = |name: String| async move {
         let path = format!("{directory}/{name}");
         machine
