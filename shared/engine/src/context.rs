@@ -174,7 +174,7 @@ impl Context {
     pub(crate) fn begin(&self) -> Result<(), ShownError> {
         let (run, options) = (self.run(), &self.options);
         let (token, aside_dir) = (self.holder.token.clone(), options.aside_dir.clone());
-        let (choices, furthest) = (Some(options.choices.clone()), run.furthest);
+        let (choices, furthest) = (Some(Box::new(options.choices.clone())), run.furthest);
         self.write(match run.last_at {
             Some(_) => Event::Resumed {
                 token,

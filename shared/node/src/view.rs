@@ -173,7 +173,7 @@ impl LockHolder {
     pub fn refusal(&self) -> Refusal {
         let (who, since, run) = (&self.who, &self.since, &self.run);
         let sentence =
-            format!("{who} started a replacement at {since} that is still in progress (run {run})");
+            format!("{who} started an operation at {since} that is still in progress (run {run})");
         let remedy = "Wait for it to finish, or resume it on the machine where it was started.";
         Refusal::new(RefusalId::AnotherReplace, sentence, remedy)
     }

@@ -41,7 +41,7 @@ pub enum Event {
         furthest: Option<StepId>,
         /// Missing in format 1.
         #[serde(default)]
-        choices: Option<Choices>,
+        choices: Option<Box<Choices>>,
     },
     Resumed {
         #[serde(default)]
@@ -51,7 +51,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         furthest: Option<StepId>,
         #[serde(default)]
-        choices: Option<Choices>,
+        choices: Option<Box<Choices>>,
     },
     /// The member that this run added is replaced as well.
     BegunAgain {

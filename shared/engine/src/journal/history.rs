@@ -118,7 +118,7 @@ impl Run {
                 *self = Self {
                     operation: operation.unwrap_or(format_1),
                     begun_at: Some(entry.at),
-                    choices: choices.unwrap_or_default(),
+                    choices: *choices.unwrap_or_default(),
                     run,
                     who,
                     member,
@@ -142,7 +142,7 @@ impl Run {
                 self.outcome = None;
                 self.furthest = self.furthest.max(furthest);
                 self.aside_dir = aside_dir.or(self.aside_dir.take());
-                self.choices = choices.unwrap_or_default();
+                self.choices = *choices.unwrap_or_default();
                 self.tokens.push(token);
             }
             Event::BegunAgain { old_id, stamp } => {

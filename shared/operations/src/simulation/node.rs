@@ -11,7 +11,8 @@ use cluster::machine::{CommandOutput, Machine, Metadata, Socket};
 use diagnosis::model::{MemberId, Version};
 use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
 use node::{
-    Leftover, MemberDefinition, MemberManager, NewStart, NodeError, NodeStep, RunRecord, Watch,
+    DataAccess, Leftover, MemberData, MemberDefinition, MemberManager, NewStart, NodeError,
+    NodeStep, RunRecord,
 };
 
 use super::Simulator;
@@ -104,6 +105,10 @@ impl MemberManager for SimulatedNode {
             .await)
     }
 
+    async fn member_data(&self, _: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
+        Ok(None)
+    }
+
     async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
         self.change(|node| node.lock = Some(holder.clone())).await
     }
@@ -132,14 +137,6 @@ impl MemberManager for SimulatedNode {
             Vec::from_iter(renames.map(|()| (MEMBER_DIR.to_owned(), to)))
         })
         .await
-    }
-
-    async fn copy_away(&self, _: &str, _: Watch<'_>) -> Renames {
-        panic!("the stand-in has no other disk")
-    }
-
-    async fn remove_copied(&self, _: &str) -> Result<(), NodeError> {
-        panic!("the stand-in has no other disk")
     }
 
     async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
