@@ -130,7 +130,7 @@ fn read(writer: &str, case: &str) -> String {
 }
 
 fn diagnose(log: &str) -> LogDiagnosis {
-    let scan = the_catalogue().scan_reader(log.as_bytes(), None).unwrap();
+    let scan = the_catalogue().scan_reader(log.as_bytes()).unwrap();
     the_catalogue().diagnose(&scan)
 }
 
@@ -519,7 +519,7 @@ fn leader_changes_count_only_when_they_come_thick() {
 #[test]
 fn what_is_no_log_is_refused_with_a_way_out() {
     use base::error::Explain as _;
-    let refuse = |bytes: &[u8]| the_catalogue().scan_reader(bytes, None).unwrap_err();
+    let refuse = |bytes: &[u8]| the_catalogue().scan_reader(bytes).unwrap_err();
     assert!(matches!(refuse(b""), LogError::Empty));
     assert!(matches!(
         refuse(b"Dear reader,\nthis is a letter.\n"),
@@ -540,10 +540,7 @@ fn what_is_no_log_is_refused_with_a_way_out() {
         );
     }
     let clean = the_catalogue()
-        .scan(
-            ["{\"level\":\"info\",\"ts\":1795332763.65,\"msg\":\"x\"}"],
-            None,
-        )
+        .scan(["{\"level\":\"info\",\"ts\":1795332763.65,\"msg\":\"x\"}"])
         .unwrap();
     assert_eq!(
         clean.stats.first_time.map(|t| t.to_string()).as_deref(),

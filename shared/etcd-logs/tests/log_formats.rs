@@ -181,9 +181,7 @@ fn split_lines_are_put_together() {
         [docker(a, ""), docker(b, ""), docker(c, "\n")],
         [cri(a, "P"), cri(b, "P"), cri(c, "F")],
     ] {
-        let scan = catalogue
-            .scan(lines.iter().map(String::as_str), None)
-            .unwrap();
+        let scan = catalogue.scan(lines.iter().map(String::as_str)).unwrap();
         assert_eq!(
             scan.hits
                 .iter()
@@ -200,14 +198,11 @@ fn other_programs_in_the_same_stream_do_not_count() {
     let catalogue = catalogue().unwrap();
     let etcd = "time=\"2026-11-22 07:32:27\" level=info msg=\"{\\\"level\\\":\\\"info\\\",\\\"msg\\\":\\\"x\\\"}\" component=etcd";
     let other = "time=\"2026-11-22 07:32:27\" level=info msg=\"panic: page 7 already freed\" component=kube-apiserver";
-    let scan = catalogue.scan([etcd, other], None).unwrap();
+    let scan = catalogue.scan([etcd, other]).unwrap();
     assert!(scan.hits.is_empty(), "{:?}", scan.hits);
     let killed =
         "Nov 22 07:32:27 node-1 kernel: Out of memory: Killed process 2411 (etcd) total-vm:1kB";
-    assert_eq!(
-        catalogue.scan([etcd, killed], None).unwrap().hits[0].id,
-        "oom"
-    );
+    assert_eq!(catalogue.scan([etcd, killed]).unwrap().hits[0].id, "oom");
 }
 
 proptest! {
@@ -219,7 +214,7 @@ proptest! {
         let line = parse_line(&bytes);
         let nul = line.message.contains(char::from(0));
         prop_assert!(!nul || bytes.contains(&0));
-        let _ = catalogue().unwrap().scan_reader(&bytes[..], None);
+        let _ = catalogue().unwrap().scan_reader(&bytes[..]);
     }
 
     /// Real lines with any damage are read too.
@@ -241,7 +236,7 @@ proptest! {
         }
         bytes.truncate(cut.max(1));
         let catalogue = catalogue().unwrap();
-        if let Ok(scan) = catalogue.scan_reader(&bytes[..], None) {
+        if let Ok(scan) = catalogue.scan_reader(&bytes[..]) {
             let diagnosis = catalogue.diagnose(&scan);
             let text = etcd_logs::report_text(&diagnosis, "x");
             prop_assert!(!text.chars().any(|c| c.is_control() && c != '\n'));

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_logs::{Catalogue, Format, TextKind, catalogue, parse_line};
+use etcd_logs::{Catalogue, Format, Project, TextKind, VersionRange, catalogue, parse_line};
 
 const LINES: &str = include_str!("data/signature-lines.tsv");
 
@@ -14,7 +14,6 @@ struct Sample {
     must_match: bool,
     id: &'static str,
     format: &'static str,
-    version: Option<[u16; 3]>,
     line: String,
 }
 
@@ -29,16 +28,11 @@ fn samples() -> Vec<Sample> {
                     .next()
                     .unwrap_or_else(|| panic!("five columns: {line}"))
             };
-            let (sign, id, format, version, text) = (next(), next(), next(), next(), next());
-            let version = (version != "-").then(|| {
-                let numbers: Vec<u16> = version.split('.').map(|n| n.parse().unwrap()).collect();
-                numbers.try_into().unwrap()
-            });
+            let (sign, id, format, _version, text) = (next(), next(), next(), next(), next());
             Sample {
                 must_match: sign == "+",
                 id,
                 format,
-                version,
                 line: text.replace("\\t", "\t"),
             }
         })
@@ -57,10 +51,17 @@ fn format_name(format: Format) -> String {
         .to_owned()
 }
 
-fn ids(line: &[u8], version: Option<[u16; 3]>) -> BTreeSet<String> {
+/// Whether a minor version of etcd can be in the range. The releases of its libraries exclude none.
+fn covers(range: VersionRange, minor: [u16; 2]) -> bool {
+    let VersionRange { first, last } = range;
+    (first.project != Project::Etcd || first.version[..2] <= minor[..])
+        && (last.project != Project::Etcd || minor[..] <= last.version[..2])
+}
+
+fn ids(line: &[u8]) -> BTreeSet<String> {
     let line = parse_line(line);
     the_catalogue()
-        .texts_in(&line, version)
+        .texts_in(&line)
         .into_iter()
         .map(|(s, _)| s.id.clone())
         .collect()
@@ -135,7 +136,7 @@ fn every_positive_line_matches_in_the_format_it_is_listed_under() {
                 sample.id, line.format, sample.line
             ));
         }
-        if !ids(sample.line.as_bytes(), sample.version).contains(sample.id) {
+        if !ids(sample.line.as_bytes()).contains(sample.id) {
             wrong.push(format!("{} does not match {}", sample.id, sample.line));
         }
     }
@@ -146,7 +147,7 @@ fn every_positive_line_matches_in_the_format_it_is_listed_under() {
 fn no_near_miss_matches() {
     let mut wrong = Vec::new();
     for sample in samples().iter().filter(|sample| !sample.must_match) {
-        if ids(sample.line.as_bytes(), sample.version).contains(sample.id) {
+        if ids(sample.line.as_bytes()).contains(sample.id) {
             wrong.push(format!("{} matches {}", sample.id, sample.line));
         }
     }
@@ -163,7 +164,7 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
             continue;
         }
         let line = parse_line(sample.line.as_bytes());
-        for (signature, text) in the_catalogue().texts_in(&line, sample.version) {
+        for (signature, text) in the_catalogue().texts_in(&line) {
             if signature.id == sample.id {
                 let formats = seen.entry((signature.id.clone(), text)).or_default();
                 formats.insert(sample.format.to_owned());
@@ -180,7 +181,7 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
                 .remove(&(signature.id.clone(), number))
                 .unwrap_or_default();
             let any = |names: &[&str]| names.iter().any(|name| formats.contains(*name));
-            let may = |version| text.versions.is_none_or(|range| range.may_hold(version));
+            let may = |version| text.versions.is_none_or(|range| covers(range, version));
             // A Go crash is the same in every format.
             let old = any(&["capnslog", "go-log", "go-panic"]);
             let new = any(&["zap-json", "zap-console", "go-panic"]);
@@ -191,8 +192,8 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
                 // "Killed" and the lines of a crash stand on their own.
                 TextKind::Any | TextKind::Os => {
                     // What came with 3.6 only is in the new format, too.
-                    let newer = may([3, 5, 16]) || may([3, 6, 14]);
-                    (old || !may([3, 4, 23])) && (new || !newer)
+                    let newer = may([3, 5]) || may([3, 6]);
+                    (old || !may([3, 4])) && (new || !newer)
                 }
             };
             if !complete {
@@ -224,7 +225,7 @@ fn every_positive_line_matches_inside_every_wrapper() {
             format!("[pod/etcd-node-1/etcd] {line}"),
             format!("etcd-1  | {line}"),
         ] {
-            if !ids(wrapped.as_bytes(), sample.version).contains(sample.id) {
+            if !ids(wrapped.as_bytes()).contains(sample.id) {
                 wrong.push(format!("{} does not match {wrapped}", sample.id));
             }
         }
@@ -261,7 +262,7 @@ fn every_line_in_zaps_json_matches_in_its_console_format_too() {
         let line = parse_line(console.as_bytes());
         if format_name(line.format) != "zap-console" {
             wrong.push(format!("read as {:?}: {console:?}", line.format));
-        } else if !ids(console.as_bytes(), sample.version).contains(sample.id) {
+        } else if !ids(console.as_bytes()).contains(sample.id) {
             wrong.push(format!("{} does not match {console:?}", sample.id));
         }
     }
@@ -277,16 +278,14 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
     let mut wrong = Vec::new();
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let alone = parse_line(sample.line.as_bytes());
-        let raw = catalogue.texts_in(&alone, sample.version);
+        let raw = catalogue.texts_in(&alone);
         let reasons: BTreeSet<&str> = raw
             .iter()
             .filter(|(s, text)| !s.texts[*text].wrapper)
             .map(|(s, _)| s.id.as_str())
             .collect();
         let log = format!("{}{}\n{filler}", filler.repeat(100), sample.line);
-        let scan = catalogue
-            .scan_reader(log.as_bytes(), sample.version)
-            .unwrap();
+        let scan = catalogue.scan_reader(log.as_bytes()).unwrap();
         let found: BTreeSet<&str> = scan.hits.iter().map(|hit| hit.id.as_str()).collect();
         let expected = if reasons.is_empty() {
             BTreeSet::from([sample.id])

@@ -116,9 +116,7 @@ impl Unclaimed {
         *self.logged.get_or_init(|| {
             let lines = &self.process.log.value()?.lines;
             let catalogue = etcd_logs::catalogue().ok()?;
-            let scan = catalogue
-                .scan(lines.iter().map(String::as_str), None)
-                .ok()?;
+            let scan = catalogue.scan(lines.iter().map(String::as_str)).ok()?;
             scan.identity.member_id?.parse().ok()
         })
     }

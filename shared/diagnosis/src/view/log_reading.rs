@@ -29,12 +29,8 @@ impl LogReading {
     pub(crate) fn of(member: &MemberObservation) -> Option<Self> {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
-        let version = member.version().map(|v| {
-            let part = |n: u32| u16::try_from(n).unwrap_or(u16::MAX);
-            [part(v.major), part(v.minor), part(v.patch)]
-        });
         let lines = tail.lines.iter().map(String::as_str);
-        let scan = catalogue.scan(lines, version).ok()?;
+        let scan = catalogue.scan(lines).ok()?;
         Some(Self {
             source: tail.source.clone(),
             diagnosis: catalogue.diagnose(&scan),

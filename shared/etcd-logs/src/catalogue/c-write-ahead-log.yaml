@@ -147,8 +147,9 @@ signatures:
       The length of a record points past the end of the segment: the WAL is torn or damaged,
       as seen after a full disk.
     remedy: >-
-      Check free disk space. Replace this member while the others have quorum. If there is no
-      quorum, use `kubectl etcd-replace recover` instead.
+      Check free disk space. On etcd 3.5.5 and 3.5.6, upgrade to 3.5.7 or later, which repairs an
+      incomplete last record at startup. Otherwise replace this member while the others have
+      quorum. If there is no quorum, use `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
     references:
       - "k0sproject/k0s#2553"
@@ -160,7 +161,7 @@ signatures:
     texts:
       - text: "wal: max entry size limit exceeded"
         kind: any
-        in: "etcd 3.3.27 .. etcd 3.4.45"
+        in: "etcd 3.3.27 .. etcd 3.5.5"
       - text: "[wal] max entry size limit exceeded when decoding"
         kind: any
         in: "etcd 3.5.33 .. etcd 3.5.33"

@@ -463,6 +463,7 @@ signatures:
       - text: "unexpected removal of unknown remote peer"
         kind: any
         in: "etcd 3.4.13 .. etcd 3.5.33"
+        fatal_only: true
 
   - id: promotion-panic
     severity: fatal

@@ -103,7 +103,7 @@ pub struct Text {
     pub pattern: Pattern,
     /// Where it is looked for.
     pub kind: TextKind,
-    /// The releases that hold it; none for texts of Go, the kernel and runtimes.
+    /// The releases in whose source it was found. It is matched in the log of any release.
     #[serde(rename = "in")]
     pub versions: Option<VersionRange>,
     /// It must be all of the message or field (behind `panic: ` or `Error: `).

@@ -36,24 +36,6 @@ pub struct VersionRange {
     pub last: ProjectVersion,
 }
 
-/// The oldest and the newest etcd that were checked: beyond them nothing is known.
-const CHECKED: ([u16; 3], [u16; 3]) = ([3, 3, 27], [3, 7, 1]);
-
-impl VersionRange {
-    /// Whether etcd `version` can hold the text. Releases between two checked ones are unknown,
-    /// so only the minor version decides, and only where the range ends inside what was checked.
-    pub fn may_hold(&self, version: [u16; 3]) -> bool {
-        let minor = |[major, minor, _]: [u16; 3]| (major, minor);
-        let too_old = self.first.project == Project::Etcd
-            && self.first.version > CHECKED.0
-            && minor(version) < minor(self.first.version);
-        let too_new = self.last.project == Project::Etcd
-            && self.last.version < CHECKED.1
-            && minor(version) > minor(self.last.version);
-        !too_old && !too_new
-    }
-}
-
 impl fmt::Display for Project {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -141,13 +123,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_minor_version_decides() {
+    fn a_range_of_one_release_is_printed_once() {
         let range = |text: &str| text.parse::<VersionRange>().unwrap();
-        let old = range("etcd 3.3.27 .. etcd 3.4.45");
-        assert!(old.may_hold([3, 4, 99]) && old.may_hold([2, 3, 0]) && !old.may_hold([3, 5, 0]));
-        let new = range("etcd 3.5.33 .. etcd 3.7.1");
-        assert!(new.may_hold([3, 5, 0]) && new.may_hold([3, 9, 0]) && !new.may_hold([3, 4, 45]));
-        assert!(range("bbolt 1.3.3 .. bbolt 1.5.0").may_hold([3, 0, 0]));
         assert_eq!(
             range("etcd 3.5.33 .. etcd 3.5.33").to_string(),
             "etcd 3.5.33"

@@ -50,11 +50,7 @@ impl<'c> SavedLogs<'c> {
     /// If it is unreadable, is not an etcd log, or exceeds a limit.
     pub fn read(&mut self, name: &str, input: &mut dyn Read) -> Result<(), LogError> {
         let name = shown(name);
-        let blank = Scanner::new(
-            self.catalogue,
-            None,
-            self.several_files.then(|| name.clone()),
-        );
+        let blank = Scanner::new(self.catalogue, self.several_files.then(|| name.clone()));
         for mut stretch in read_file(self.catalogue, blank, input)? {
             stretch.files.push(name.clone());
             self.stretches.push(stretch);
@@ -94,16 +90,11 @@ impl<'c> SavedLogs<'c> {
 
 impl Catalogue {
     /// Scans one saved log. If it has several members, the one in the worst state is returned.
-    /// `version` is used until the log states etcd's version.
     ///
     /// # Errors
     /// See [`SavedLogs::read`].
-    pub fn scan_reader(
-        &self,
-        mut input: impl Read,
-        version: Option<[u16; 3]>,
-    ) -> Result<Scan, LogError> {
-        let members = read_file(self, Scanner::new(self, version, None), &mut input)?;
+    pub fn scan_reader(&self, mut input: impl Read) -> Result<Scan, LogError> {
+        let members = read_file(self, Scanner::new(self, None), &mut input)?;
         let scans = members.into_iter().map(|member| member.scanner.finish());
         scans
             .max_by_key(|scan| self.diagnose(scan).verdict)

@@ -69,7 +69,7 @@ impl Scanner<'_> {
         let Some(text) = event
             .texts
             .get(text)
-            .filter(|text| find(text, record, None, &mut |_, _| ()))
+            .filter(|text| find(text, record, &mut |_, _| ()))
         else {
             return false;
         };

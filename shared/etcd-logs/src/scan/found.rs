@@ -18,7 +18,6 @@ const PANICS: usize = 4;
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
     pub(super) fn signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        let version = self.life.version.or(self.given);
         let mut found = std::mem::take(&mut self.found);
         found.clear();
         let mut peer = None;
@@ -33,7 +32,7 @@ impl Scanner<'_> {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            if !find(&entry.texts[text], record, version, &mut capture) {
+            if !find(&entry.texts[text], record, &mut capture) {
                 continue;
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= DEADLY_RANK;

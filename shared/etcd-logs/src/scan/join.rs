@@ -9,7 +9,7 @@ use super::scanner::Scanner;
 impl Scanner<'_> {
     /// A scanner with the same settings that has read nothing.
     pub(crate) fn empty(&self) -> Self {
-        Self::new(self.catalogue, self.given, self.file.clone())
+        Self::new(self.catalogue, self.file.clone())
     }
 
     /// The ID of the member that wrote the last lines.

@@ -49,23 +49,14 @@ const FIELDS: &[(&str, &[&str])] = &[
     ("reason", &["error"]),
 ];
 
-/// Whether `record`, written by etcd `version`, contains `text`.
-pub(super) fn find<'p>(
-    text: &'p Text,
-    record: &Record<'_>,
-    version: Option<[u16; 3]>,
-    capture: Capture<'_, 'p>,
-) -> bool {
+/// Whether `record` contains `text`.
+pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_, 'p>) -> bool {
     let has_one_of = |words: &[String]| {
         record
             .texts()
             .any(|place| words.iter().any(|word| place.contains(word.as_str())))
     };
-    let is_excluded = text
-        .versions
-        .zip(version)
-        .is_some_and(|(range, version)| !range.may_hold(version))
-        || text.fatal_only && !record.head.is_terminal()
+    let is_excluded = text.fatal_only && !record.head.is_terminal()
         || text.when_error.as_ref().is_some_and(|needed| {
             record
                 .field("error")
@@ -101,8 +92,8 @@ pub(super) fn find<'p>(
 
 impl Catalogue {
     /// Every text of every signature that `line` has, wrappers included, as (signature, number
-    /// of the text). `version` is that of the etcd that wrote it, if known.
-    pub fn texts_in(&self, line: &LogLine, version: Option<[u16; 3]>) -> Vec<(&Signature, usize)> {
+    /// of the text).
+    pub fn texts_in(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let peeled = unwrap_line(&line.raw);
         let record = Record::parse(&peeled.text, peeled.meta.head);
         self.signatures()
@@ -114,7 +105,7 @@ impl Catalogue {
                     .enumerate()
                     .map(move |text| (signature, text))
             })
-            .filter(|(_, (_, text))| find(text, &record, version, &mut |_, _| ()))
+            .filter(|(_, (_, text))| find(text, &record, &mut |_, _| ()))
             .map(|(signature, (number, _))| (signature, number))
             .collect()
     }
@@ -132,7 +123,7 @@ pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&
         }
     }
     for text in texts {
-        find(text, record, None, &mut keep);
+        find(text, record, &mut keep);
     }
     all
 }

@@ -16,16 +16,11 @@ const FUNCTIONS: usize = 8;
 
 impl Catalogue {
     /// Scans one member's lines in the order given, such as the tail of a container's log.
-    /// `version` is used until the log states etcd's version.
     ///
     /// # Errors
     /// If the lines are not an etcd log.
-    pub fn scan<'l>(
-        &self,
-        lines: impl IntoIterator<Item = &'l str>,
-        version: Option<[u16; 3]>,
-    ) -> Result<Scan, LogError> {
-        let mut scanner = Scanner::new(self, version, None);
+    pub fn scan<'l>(&self, lines: impl IntoIterator<Item = &'l str>) -> Result<Scan, LogError> {
+        let mut scanner = Scanner::new(self, None);
         let mut joiner = Joiner::default();
         let (mut number, mut bytes) = (0, 0);
         for raw in lines {
@@ -72,7 +67,6 @@ pub(crate) enum OtherMember {
 /// Follows one member through a chronological stretch of its log.
 pub(crate) struct Scanner<'c> {
     pub(super) catalogue: &'c Catalogue,
-    pub(super) given: Option<[u16; 3]>,
     /// The file name for evidence, if there are several files.
     pub(super) file: Option<String>,
     pub(crate) stats: LogStats,
@@ -97,14 +91,9 @@ pub(crate) struct Scanner<'c> {
 }
 
 impl<'c> Scanner<'c> {
-    pub(crate) fn new(
-        catalogue: &'c Catalogue,
-        given: Option<[u16; 3]>,
-        file: Option<String>,
-    ) -> Self {
+    pub(crate) fn new(catalogue: &'c Catalogue, file: Option<String>) -> Self {
         Self {
             catalogue,
-            given,
             file,
             stats: LogStats::default(),
             identity: Identity::default(),

@@ -208,3 +208,18 @@ fn an_error_without_a_signature_is_mentioned() {
     let found = diagnose(ready(0) + &error(1, "error", "a new failure", "why"));
     assert!(found.notes[0].text.contains("a new failure: why"));
 }
+
+#[test]
+fn the_version_in_the_log_hides_no_text() {
+    for version in ["3.4.23", "3.5.5", "3.6.4", "4.0.0"] {
+        let torn = error(
+            1,
+            "fatal",
+            "discovery failed",
+            "wal: max entry size limit exceeded, recBytes: 90",
+        );
+        let found = diagnose(start(0, "a", version) + &torn).cause.unwrap();
+        assert_eq!(found.id, "wal-maxentry", "{version}");
+        assert!(found.remedy.contains("3.5.7"));
+    }
+}

@@ -4,9 +4,7 @@ use super::*;
 
 #[test]
 fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
-    let endless = catalogue()
-        .unwrap()
-        .scan_reader(std::io::repeat(b'x'), None);
+    let endless = catalogue().unwrap().scan_reader(std::io::repeat(b'x'));
     assert!(endless.unwrap_err().to_string().contains("limit of 8 MiB"));
 
     let nested =
