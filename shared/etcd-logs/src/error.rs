@@ -67,7 +67,7 @@ impl Explain for LogError {
             ),
             Self::NotText { remedy, .. } => ("try this command instead", *remedy),
             Self::NotALog { .. } | Self::NestedTooDeeply => (
-                "pass the log of an etcd member, for example",
+                "pass the log of an etcd member; without an API server, use `crictl logs` or the files in /var/log/pods",
                 "kubectl -n kube-system logs etcd-NODE | kubectl etcd-health logs -",
             ),
             Self::LineTooLong => (

@@ -21,8 +21,8 @@ mod scan;
 mod wrapper;
 
 pub use catalogue::{
-    Catalogue, CatalogueError, Group, Origin, OverWhen, Project, ProjectVersion, Severity,
-    Signature, Text, TextKind, VersionRange, catalogue,
+    Catalogue, CatalogueError, Group, Origin, OverWhen, Platform, Project, ProjectVersion,
+    RESTART_LOOP, Severity, Signature, Text, TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
     ExitKind, ExitNote, Finding, LogDiagnosis, LogsReport, MemberState, Note, Verdict, Window,
@@ -34,4 +34,4 @@ pub use format::parse_line;
 pub use line::{Format, Level, LogLine, Wrapper, shown_setting};
 pub use matching::{Pattern, PatternError};
 pub use saved::{MemberLog, SavedLogs};
-pub use scan::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal};
+pub use scan::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal, Writer};

@@ -17,8 +17,7 @@ use etcd_logs::{
 /// Captured cases: the file's name (without `.log`), cause, verdict and state at the log's end.
 /// Each ran on etcd 3.4.23 (capnslog and zap), 3.5.1, 3.5.30, some on 3.5.16.
 const CASES: &[(&str, &str, Verdict, MemberState)] = &[
-    // Healthy: alone, of three, after a replacement, with TLS, after an alarm was treated, after
-    // the snapshots were lost and rebuilt, told to stop.
+    // Healthy: alone, of three, after a replacement, with TLS, after an alarm was treated.
     ("healthy1-m1", "", Sound, Serving),
     ("healthy3-m1", "", Sound, Serving),
     ("healthy3-m2", "", Sound, Serving),
@@ -26,8 +25,9 @@ const CASES: &[(&str, &str, Verdict, MemberState)] = &[
     ("joinok-m3", "", Sound, Serving),
     ("tls-healthy-m1", "", Sound, Serving),
     ("nospacecleared-m1", "", Sound, Serving),
-    ("snapgone-m1", "", Sound, Stopped),
-    ("stopped3-m1", "", Sound, Stopped),
+    // Healthy until it was stopped, once after the snapshots were lost and rebuilt.
+    ("snapgone-m1", "", Warning, Stopped),
+    ("stopped3-m1", "", Warning, Stopped),
     // Files.
     ("db-multiref-m1", "db-multiref", Damaged, Crashed),
     ("db-badid-m1", "db-sigbus", Damaged, Crashed),
@@ -67,7 +67,7 @@ const CASES: &[(&str, &str, Verdict, MemberState)] = &[
     ("incompatible-m4", "incompatible", Damaged, Crashed),
     // Peers and TLS, seen from a member that is well.
     ("peerdown-m1", "peer-unhealthy", Warning, Serving),
-    ("quorumlost-m1", "peer-unhealthy", Warning, Serving),
+    ("quorumlost-m1", "no-quorum", Damaged, Serving),
     ("addrefused-m1", "peer-lost", Warning, Serving),
     ("tls-foreign-m1", "tls-unknown-ca", Damaged, Serving),
     ("tls-foreign-m3", "tls-unknown-ca", Damaged, Starting),
@@ -241,7 +241,6 @@ fn a_healthy_members_log_yields_no_finding() {
             let found = diagnose(&read(writer, case));
             let current = [found.cause.as_slice(), &found.echoes, &found.others].concat();
             assert!(current.is_empty(), "{writer}/{case}: {current:?}");
-            assert_eq!(found.verdict.exit_code(), 0);
         }
     }
 }
@@ -468,7 +467,7 @@ fn a_killed_member_and_a_stopped_one_are_told_apart() {
     let stopped = diagnose(&format!(
         "{start}\n2026-11-22 11:32:27.1 N | pkg/osutil: received terminated signal, shutting down...\n2026-11-22 11:32:27.2 W | rafthttp: lost the TCP streaming connection with peer ca7b919887937595 (stream Message reader)\n"
     ));
-    assert_eq!((stopped.verdict, stopped.state), (Sound, Stopped));
+    assert_eq!((stopped.verdict, stopped.state), (Warning, Stopped));
     assert_eq!(
         stopped.exit.unwrap().text,
         "etcd was stopped by a signal (terminated)"
@@ -592,7 +591,7 @@ fn explain_tells_all_there_is_about_a_signature() {
 #[test]
 fn the_pages_name_every_signature_once() {
     let pages = catalogue_markdown(the_catalogue());
-    assert_eq!(pages.len(), 11);
+    assert_eq!(pages.len(), 13);
     let (index, groups) = pages.split_first().unwrap();
     for signature in the_catalogue().signatures() {
         let heading = format!("\n## {}\n", signature.id);

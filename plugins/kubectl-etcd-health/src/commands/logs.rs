@@ -20,6 +20,8 @@ Examples:
   kubectl -n kube-system logs -l component=etcd --prefix --tail=-1 | kubectl etcd-health logs -
   # Diagnose a systemd service
   journalctl -u etcd | kubectl etcd-health logs -
+  # Diagnose a static pod on its node while the API server is down
+  kubectl etcd-health logs /var/log/pods/kube-system_etcd-*/etcd/*.log
 
 Exit codes:
   0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged

@@ -124,7 +124,7 @@ fn what_a_replacement_renews_is_not_refused() {
 fn no_signature_advises_a_replacement_that_its_origin_forbids() {
     for signature in etcd_logs::catalogue().unwrap().signatures() {
         let command = signature.command.as_deref().unwrap_or_default();
-        if command.contains("etcd-replace") {
+        if command.contains("etcd-replace node") {
             assert_eq!(signature.origin, Origin::Data, "{}", signature.id);
         }
     }

@@ -2,7 +2,7 @@
 
 //! What healthy members say about a sick one: they tell who, its own log tells why.
 
-use etcd_logs::Finding as LogFinding;
+use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
 use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
@@ -52,7 +52,7 @@ fn complaints<'a>(
         .filter(|m| m.seen.answered() && m.subject() != about)
         .filter_map(|m| m.log().map(|log| (m, log)))
         .flat_map(|(m, log)| log.everything().map(move |f| (m, f)))
-        .filter(|(_, f)| is_complaint(f, true))
+        .filter(|(_, f)| is_complaint(f, true) && f.id != RESTART_LOOP)
         .collect()
 }
 

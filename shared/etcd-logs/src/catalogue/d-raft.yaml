@@ -124,6 +124,7 @@ signatures:
     echo: true
     at_least: 4
     over_when: [ready, leader]
+    explained_by: [slow-fsync]
     references:
       - "raft node.go"
       - "etcd contrib/mixin: etcdHighNumberOfLeaderChanges"

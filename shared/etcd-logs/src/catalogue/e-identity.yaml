@@ -151,9 +151,12 @@ signatures:
       fails the same way. The process exits with code 0, so the restart policy "on-failure" does not
       restart it.
     remedy: >-
+      Add it again as a new member with an empty data directory. If --force-new-cluster removed
+      this member, its old data can hold acknowledged writes that the cluster lacks.
+    rancher_remedy: >-
       Add it again as a new member with an empty data directory. RKE2 and k3s do this on
       restart, but only if `server:` names another server. Without it, they create a new, empty
-      cluster. If --force-new-cluster removed this member, its old data can hold acknowledged writes
+      cluster. If --cluster-reset removed this member, its old data can hold acknowledged writes
       that the cluster lacks.
     command: "kubectl etcd-replace node {member}"
     references:

@@ -3,10 +3,15 @@
 - event: start
   step: 1
   texts:
+    - { text: "Starting k3s v", kind: plain }
+    - { text: "Starting rke2 v", kind: plain }
+- event: start
+  step: 2
+  texts:
     - { text: "etcd Version: {version:word}", kind: capnslog }
     - { text: "Running: ", kind: zap-msg }
 - event: start
-  step: 2
+  step: 3
   texts:
     - { text: "configuring peer listeners", kind: zap-msg }
     # A start that fails on its flags may print nothing else. Without these texts, its error would be
@@ -19,7 +24,7 @@
     - { text: "failed to verify flags", kind: zap-msg }
     - { text: "is shadowed by corresponding command-line flag", kind: any }
 - event: start
-  step: 3
+  step: 4
   texts:
     - { text: "starting an etcd server", kind: zap-msg }
 - event: identity
@@ -42,6 +47,18 @@
   texts:
     - { text: "elected leader {leader:hex} at term {term:int}", kind: any }
     - { text: "became leader at term {term:int}", kind: any }
+- event: leaderless
+  texts:
+    - { text: "lost leader {leader:hex} at term {term:int}", kind: any }
+    - { text: "is starting a new election at term {term:int}", kind: any }
+    - { text: "no leader at term {term:int}; dropping", kind: any }
+    - { text: "sent MsgVote request to", kind: any }
+    - { text: "sent MsgPreVote request to", kind: any }
+    - { text: "stepped down to follower since quorum is not active", kind: any }
+    - { text: "/health false; no leader", kind: any }
+    - { text: "/health error; no leader", kind: any }
+    - { text: "publish error: etcdserver: request timed out", kind: capnslog }
+    - { text: "failed to publish local member to cluster through raft", kind: zap-msg, except: ["server stopped", "request cancelled"] }
 - event: peer-active
   texts:
     - { text: "peer {peer:hex} became active", kind: capnslog }
@@ -58,10 +75,23 @@
   texts:
     - { text: "alarm disarmed", kind: any }
     - { text: "alarm {alarm:word} disarmed", kind: capnslog }
+    - { text: "Alarms disarmed on etcd server", kind: plain }
+    # A member that starts without data has none of the alarms of its predecessor.
+    - { text: "starting local member", kind: zap-msg }
+    - { text: "starting member {member:hex} in cluster {cluster:hex}", kind: capnslog, whole: true }
 - event: shutdown
   texts:
     - { text: "received {signal:word} signal, shutting down", kind: capnslog }
     - { text: "received signal; shutting down", kind: zap-msg }
+    - { text: ".service: Deactivated successfully", kind: plain, needs: ["etcd", "k3s", "rke2"] }
+    - { text: ".service: Succeeded", kind: plain, needs: ["etcd", "k3s", "rke2"] }
+- event: exit
+  texts:
+    - text: "ain process exited, code="
+      kind: plain
+      needs: ["etcd", "k3s", "rke2"]
+      except: ["status=0/SUCCESS", "status=15/TERM"]
+    - { text: ".service: Failed with result '", kind: plain, needs: ["etcd", "k3s", "rke2"] }
 # etcd 3.6 and later do not log that an alarm was disarmed, so the next two events stand in for it.
 - event: defragmented
   texts:
@@ -75,3 +105,34 @@
   texts:
     - { text: "etcd data store connection OK", kind: plain }
     - { text: "ETCD server is now running", kind: plain }
+    - { text: "Connection to etcd is ready", kind: plain }
+- event: client-works
+  texts:
+    # The API server opens its port after it has connected to etcd.
+    - { text: "Serving securely on ", kind: plain, needs: [":6443", ":6444", ":8443", ":443"] }
+- event: harmless
+  texts:
+    # etcd 3.6 retries this until the first raft snapshot exists.
+    - { text: "cannot detect storage schema version: missing", kind: any }
+    # The request was refused, and its own signature says why.
+    - { text: "Validation on configuration change failed", kind: zap-msg }
+- event: platform
+  platform: rancher
+  texts:
+    - { text: "/var/lib/rancher/k3s/", kind: any }
+    - { text: "/var/lib/rancher/rke2/", kind: any }
+    - { text: "k3s.service", kind: plain }
+    - { text: "rke2-server.service", kind: plain }
+# Only pods behind a Service have such peer URLs.
+- event: platform
+  platform: workload
+  texts:
+    - { text: ".svc.cluster.local:2380", kind: any }
+    - { text: ".svc:2380", kind: any }
+    - { text: "-headless.", kind: any, needs: [":2380"] }
+    # The pods of Bitnami's chart are named RELEASE-etcd-N.
+    - { text: "/bitnami/etcd/", kind: any, needs: ["-etcd-"] }
+- event: platform
+  platform: talos
+  texts:
+    - { text: "[talos] ", kind: plain }

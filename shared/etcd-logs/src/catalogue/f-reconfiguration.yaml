@@ -143,7 +143,8 @@ signatures:
     meaning: >-
       The learner is not running or has replicated less than 90% of the leader's log.
     remedy: >-
-      Check that the learner is running, wait for it to catch up, and promote it again.
+      Wait for the learner to catch up, and promote it again. If it does not catch up, read the
+      learner's own log.
     over_when: [ready]
     references:
       - "kubernetes/kubernetes#136014"
@@ -184,6 +185,7 @@ signatures:
     remedy: >-
       Promote or remove the other learner.
     over_when: [ready]
+    explained_by: [learner-notready]
     references:
       - "etcd api/v3rpc/rpctypes/error.go"
       - "etcd membership/cluster.go"

@@ -19,7 +19,7 @@ signatures:
       Add `quota-backend-bytes=8589934592` (or more than the current size) to `etcd-arg` in
       /etc/rancher/k3s/config.yaml or /etc/rancher/rke2/config.yaml. Restart one server at a
       time: it defragments etcd and clears the alarm at startup.
-    over_when: [disarm, defragmented]
+    over_when: [disarm, defragmented, datastore]
     references:
       - "etcd docs: op-guide/maintenance"
       - "etcd api/v3rpc/rpctypes/error.go"
@@ -61,7 +61,7 @@ signatures:
       Run `etcdctl alarm list`. For NOSPACE, compact and defragment before you disarm it. Disarm
       CORRUPT only when all members have the same hash.
     echo: true
-    over_when: [disarm]
+    over_when: [disarm, datastore]
     references:
       - "etcd etcdserver/apply.go"
     texts:

@@ -91,6 +91,7 @@ signatures:
     echo: true
     at_least: 3
     over_when: [ready, leader]
+    explained_by: [slow-fsync]
     references:
       - "etcd etcdserver/v3_server.go"
     texts:
@@ -240,6 +241,7 @@ signatures:
     remedy: >-
       Check that a majority of voting members is running and reachable. Try to restart failed
       members before you use disaster recovery.
+    repeats_seconds: 60
     over_when: [ready, leader]
     references:
       - "etcd etcdserver/errors"
@@ -247,6 +249,24 @@ signatures:
       - text: "etcdserver: no leader"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
+
+  - id: leader-changed
+    severity: warning
+    rank: 57
+    origin: other
+    title: "reads failed because the leader changed"
+    meaning: >-
+      Reads that are waiting during an election fail with this error, and clients retry them. A
+      few of them are normal for one election.
+    remedy: >-
+      If this continues, check disk latency, network and CPU on the previous leader.
+    echo: true
+    at_least: 10
+    repeats_seconds: 30
+    explained_by: [slow-fsync, slow-heartbeat]
+    references:
+      - "etcd etcdserver/errors"
+    texts:
       - text: "etcdserver: leader changed"
         kind: any
         in: "etcd 3.3.27 .. etcd 3.7.1"
@@ -262,7 +282,9 @@ signatures:
       Check that a majority of voting members is running and reachable. If so, check disk
       latency on each member.
     at_least: 2
+    repeats_seconds: 60
     over_when: [ready, leader]
+    explained_by: [slow-fsync, slow-heartbeat, overload]
     references:
       - "etcd etcdserver/errors"
     texts:

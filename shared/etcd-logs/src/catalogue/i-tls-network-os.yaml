@@ -53,8 +53,11 @@ signatures:
     meaning: >-
       A certificate has expired or is not valid yet, or the clock of the host is wrong.
     remedy: >-
-      Check the clock, then renew the certificate with `kubeadm certs renew`, `rke cert rotate`,
-      `rke2 certificate rotate` or `k3s certificate rotate`.
+      Check the clock, then renew the certificate, for example with `kubeadm certs renew` or
+      `rke cert rotate`, and restart etcd and the API server.
+    rancher_remedy: >-
+      Check the clock. Then stop the server, run `k3s certificate rotate` or
+      `rke2 certificate rotate`, and start it again.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -272,6 +275,7 @@ signatures:
     texts:
       - text: "connect: connection refused"
         kind: os
+        except: ["127.0.0.1:2379: connect", "[::1]:2379: connect"]
 
   - id: net-timeout
     severity: error
@@ -279,26 +283,27 @@ signatures:
     origin: other
     title: "a connection timed out"
     meaning: >-
-      Packets are lost or filtered (firewall, security group, routing), or the server is too
-      slow. For etcdctl "context deadline exceeded" often hides a TLS error that the server's
-      log shows.
+      Packets to another host are lost or filtered (firewall, security group, routing), or that
+      host is down or too slow.
     remedy: >-
-      Check that firewalls and routes allow ports 2379 and 2380 in both directions.
+      Check that the other host is running, and that firewalls and routes allow ports 2379 and
+      2380 in both directions.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer, leader]
+    explained_by: [slow-fsync, learner-notready]
     references:
       - "Rancher docs: troubleshooting etcd"
       - "Go net"
     texts:
       - text: "i/o timeout"
         kind: os
-      - text: "context deadline exceeded"
-        kind: os
+        except: ["tcp 127.", "udp 127.", "tcp [::1]", "tcp localhost"]
       - text: "no route to host"
         kind: os
       - text: "network is unreachable"
         kind: os
+        except: ["tcp [::1]"]
 
   - id: net-dns
     severity: error
@@ -373,9 +378,14 @@ signatures:
       A listen URL has an address that this host does not have (it changed, or a virtual
       address is elsewhere), or a name.
     remedy: >-
-      If the node's address has changed, restore it, or put the new one in the member's URLs and
-      certificates and run `etcdctl member update`. Otherwise set --listen-client-urls and
-      --listen-peer-urls to IP addresses of this host.
+      If the member has data, the node's address has probably changed: restore the old address. To
+      keep a new one, put it in the listen URLs, the advertised URLs and the certificates, and run
+      `etcdctl member update`. On a new member, set --listen-client-urls and --listen-peer-urls to
+      IP addresses of this host.
+    rancher_remedy: >-
+      If the node's address has changed, restore it. Otherwise set `node-ip` to an address of this
+      host. To keep a new address, delete the node and join it again while the other servers have
+      quorum.
     references:
       - "etcd embed/config.go"
     texts:

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use base::error::{Explain, Kind};
 use thiserror::Error;
 
-use super::{EVENTS, Event, GROUPS, Group, Signature};
+use super::{EVENTS, Event, GROUPS, Group, NO_QUORUM, Signature};
 use crate::matching::{Occurrence, Prefilter};
 
 /// All signatures and events, ready to be searched for.
@@ -15,6 +15,8 @@ pub struct Catalogue {
     signatures: Vec<Signature>,
     events: Vec<Event>,
     searched: Vec<Searched>,
+    /// The number of the entry that counts the lines of a member without a leader.
+    pub(crate) no_quorum: usize,
     pub(crate) prefilter: Prefilter,
 }
 
@@ -61,12 +63,15 @@ fn from_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(value).map_err(|e| e.to_string())
 }
 
+fn wrong(file: &str, reason: String) -> CatalogueError {
+    CatalogueError {
+        file: file.to_owned(),
+        reason,
+    }
+}
+
 impl Catalogue {
     fn read() -> Result<Self, CatalogueError> {
-        let wrong = |file: &str, reason: String| CatalogueError {
-            file: file.to_owned(),
-            reason,
-        };
         let mut groups = Vec::new();
         for (file, text) in GROUPS {
             let mut group: Group = from_yaml(text).map_err(|reason| wrong(file, reason))?;
@@ -76,6 +81,23 @@ impl Catalogue {
             groups.push(((*file).to_owned(), group));
         }
         let events: Vec<Event> = from_yaml(EVENTS).map_err(|reason| wrong("events", reason))?;
+        Self::new(groups, events)
+    }
+
+    /// The same catalogue, except that the signature `id` matches nothing.
+    #[cfg(test)]
+    pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
+        let mut groups = self.groups.clone();
+        let signatures = groups
+            .iter_mut()
+            .flat_map(|(_, group)| &mut group.signatures);
+        signatures
+            .filter(|s| s.id == id)
+            .for_each(|s| s.texts.clear());
+        Self::new(groups, self.events.clone())
+    }
+
+    fn new(groups: Vec<(String, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
         let signatures: Vec<Signature> = groups
             .iter()
             .flat_map(|(_, group)| group.signatures.clone())
@@ -109,7 +131,12 @@ impl Catalogue {
             keys.push(word);
         }
         let prefilter = Prefilter::new(&keys).map_err(|error| wrong("all", error.to_string()))?;
+        let no_quorum = signatures
+            .iter()
+            .position(|signature| signature.id == NO_QUORUM)
+            .ok_or_else(|| wrong("l-states", format!("\"{NO_QUORUM}\" is missing")))?;
         Ok(Self {
+            no_quorum,
             groups,
             signatures,
             events,

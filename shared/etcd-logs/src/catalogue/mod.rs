@@ -7,12 +7,18 @@ mod load;
 mod signature;
 mod version_range;
 
+pub use events::Platform;
 pub(crate) use events::{Event, EventKind};
 pub(crate) use load::Searched;
 pub use load::{Catalogue, CatalogueError, catalogue};
 pub use signature::{Group, Origin, OverWhen, Severity, Signature, Text, TextKind};
 pub(crate) use version_range::version_numbers;
 pub use version_range::{Project, ProjectVersion, VersionRange};
+
+/// The id of the finding for a member without a leader.
+pub(crate) const NO_QUORUM: &str = "no-quorum";
+/// The id of the finding for a member that keeps restarting.
+pub const RESTART_LOOP: &str = "restart-loop";
 
 /// The data files of the groups, in the order of their letters.
 const GROUPS: &[(&str, &str)] = &[
@@ -32,6 +38,11 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     ("i-tls-network-os", include_str!("i-tls-network-os.yaml")),
     ("j-versions", include_str!("j-versions.yaml")),
+    (
+        "k-clients-and-hosts",
+        include_str!("k-clients-and-hosts.yaml"),
+    ),
+    ("l-states", include_str!("l-states.yaml")),
 ];
 
 /// The data file of the events.

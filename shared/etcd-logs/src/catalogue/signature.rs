@@ -82,7 +82,7 @@ pub enum OverWhen {
     Peer,
     /// The alarm was disarmed.
     Disarm,
-    /// The database was defragmented, on a release that does not log alarms.
+    /// A defragmentation freed space, on a release that does not log alarms.
     Defragmented,
     /// A hash check or compaction succeeded, on a release that does not log alarms.
     Consistent,
@@ -175,11 +175,18 @@ pub struct Signature {
     pub group: char,
 }
 
+impl Signature {
+    /// Whether it reports an alarm. Alarms are stored in the database, so a restart does not end them.
+    pub(crate) fn is_alarm(&self) -> bool {
+        self.over_when.contains(&OverWhen::Disarm) && self.origin != Origin::Data
+    }
+}
+
 /// A group as its data file holds it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
-    /// `A` to `J`.
+    /// `A` to `L`.
     #[serde(rename = "group")]
     pub letter: char,
     /// What its signatures are about.

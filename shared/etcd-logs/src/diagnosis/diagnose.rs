@@ -3,16 +3,20 @@
 use jiff::SignedDuration;
 
 use super::finding::{finding, unlisted};
-use super::notes::{is_inconclusive, notes};
-use super::order::{SLOWNESS, cause, follows};
-use super::types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Verdict, Window};
+use super::notes::notes;
+use super::order::{HARMLESS, SLOWNESS, cause, follows};
+use super::state;
+use super::types::{Finding, LogDiagnosis, Verdict, Window};
 use crate::catalogue::{Catalogue, Severity, Signature};
-use crate::scan::{Hit, LifeSummary, Scan};
+use crate::scan::{Hit, Scan, Terminal, Writer};
 
 /// Slowness that ended longer than this before the log's end is only noted.
 const STALE: SignedDuration = SignedDuration::from_hours(24);
 /// Leader changes and elections within this time are unrest even if a leader was found each time.
 const UNREST: SignedDuration = SignedDuration::from_mins(15);
+
+/// A problem explains an exit that gives no reason only if it was logged at most this long before.
+const BEFORE_EXIT: SignedDuration = SignedDuration::from_secs(60);
 
 type Found<'d> = (&'d Signature, &'d Hit);
 
@@ -23,7 +27,7 @@ impl Catalogue {
         for (signature, hit) in self.pairs(&scan.hits) {
             if hit.over && !is_unrest(signature, hit, scan) || has_ceased(signature, hit, scan) {
                 earlier.push((signature, hit));
-            } else if is_minor(signature, hit, scan) {
+            } else if is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan) {
                 noted.push((signature, hit));
             } else {
                 current.push((signature, hit));
@@ -70,23 +74,20 @@ impl Catalogue {
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
             .partition(|found| is_echo(found));
 
-        let verdict = match verdict(cause.as_ref(), &current) {
-            Verdict::Sound if is_inconclusive(scan) => Verdict::Unknown,
-            verdict => verdict,
-        };
+        let verdict = state::verdict(scan).max(verdict(cause.as_ref(), &current));
         let mut earlier = show(&earlier);
         merge_earlier(&mut earlier, show(&self.pairs(&scan.earlier)));
         LogDiagnosis {
             verdict,
-            state: state(&scan.life),
+            state: state::state(&scan.life),
             cause,
             echoes: show(&echoes),
             others: show(&others),
             noted: show(&noted),
             earlier,
-            notes: notes(scan),
+            notes: notes(scan, verdict),
             panics: scan.panics.clone(),
-            exit: exit(scan),
+            exit: state::exit(&scan.life),
             identity: scan.identity.clone(),
             window: Window {
                 life: scan.life.number,
@@ -107,21 +108,43 @@ impl Catalogue {
 /// The cause: first what the end of the process says, then the lowest rank of all.
 fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
-    match &scan.life.terminal {
-        Some(terminal) => {
-            let last: Vec<&Signature> = all
-                .iter()
-                .copied()
-                .filter(|s| terminal.ids.contains(&s.id))
-                .collect();
-            // etcd often fails in an unrelated place after a write error.
-            let disk = all
-                .iter()
-                .find(|s| matches!(s.id.as_str(), "disk-full" | "disk-ro"));
-            cause(&last, &all).or_else(|| Some(disk?.id.clone()))
-        }
-        None => cause(&all, &all),
-    }
+    let Some(terminal) = &scan.life.terminal else {
+        return cause(&all, &all);
+    };
+    let among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
+        let kept = current
+            .iter()
+            .filter(|(signature, hit)| keep(signature, hit));
+        cause(&Vec::from_iter(kept.map(|(signature, _)| *signature)), &all)
+    };
+    let is_last = |s: &Signature| terminal.ids.contains(&s.id);
+    let gives_no_reason = terminal.writer == Writer::Supervisor || !terminal.ids.is_empty();
+    among(&|s, _| is_last(s) && !s.echo)
+        // etcd often fails in an unrelated place after a write error.
+        .or_else(|| among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
+        .or_else(|| {
+            among(&|s, hit| {
+                gives_no_reason
+                    && !s.echo
+                    && s.rank < HARMLESS
+                    && is_shortly_before(hit, terminal, scan)
+            })
+        })
+        .or_else(|| among(&|s, _| is_last(s)))
+}
+
+fn is_shortly_before(hit: &Hit, terminal: &Terminal, scan: &Scan) -> bool {
+    let exit = terminal.evidence.time.or(scan.stats.last_time);
+    exit.zip(hit.last.time)
+        .is_none_or(|(exit, last)| exit.duration_since(last) <= BEFORE_EXIT)
+}
+
+/// One disk stall is a minor finding, but it is enough to make k3s lose a lease and exit.
+fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
+    hit.id == "slow-fsync"
+        && scan.life.terminal.as_ref().is_some_and(|terminal| {
+            terminal.writer != Writer::Etcd && is_shortly_before(hit, terminal, scan)
+        })
 }
 
 /// Whether lines that come back all the time have not come for long.
@@ -139,8 +162,8 @@ fn has_ceased(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
         && scan
             .stats
             .last_time
-            .zip(hit.last.time)
-            .is_some_and(|(end, last)| end.duration_since(last) > patience)
+            .zip(hit.recent.last())
+            .is_some_and(|(end, last)| end.duration_since(*last) > patience)
 }
 
 /// Whether something that ended each time came back so often that it is not over.
@@ -192,69 +215,6 @@ fn verdict(cause: Option<&Finding>, current: &[Found<'_>]) -> Verdict {
     loud.chain(cause.map(|cause| of(cause.severity)))
         .max()
         .unwrap_or(Verdict::Sound)
-}
-
-fn state(life: &LifeSummary) -> MemberState {
-    if life.terminal.is_some() {
-        MemberState::Crashed
-    } else if life.signal.is_some() {
-        MemberState::Stopped
-    } else if life.ready_line.is_some() {
-        MemberState::Serving
-    } else if life.number > 0 {
-        MemberState::Starting
-    } else {
-        MemberState::Running
-    }
-}
-
-fn exit(scan: &Scan) -> Option<ExitNote> {
-    let note = |kind, code, text: &str| {
-        Some(ExitNote {
-            kind,
-            code,
-            text: text.to_owned(),
-        })
-    };
-    if let Some(terminal) = &scan.life.terminal {
-        let ids = |id: &str| terminal.ids.iter().any(|known| known == id);
-        if (ids("oom") || ids("unit-killed")) && !terminal.panicked && !terminal.fatal {
-            return note(
-                ExitKind::Killed,
-                Some(137),
-                "etcd was killed (exit code 137)",
-            );
-        }
-        if ids("member-removed") && terminal.fatal {
-            return note(
-                ExitKind::Removed,
-                Some(1),
-                "etcd exited because the member was removed (exit code 1)",
-            );
-        }
-        if ids("member-removed") {
-            return note(
-                ExitKind::Removed,
-                Some(0),
-                "etcd exited because the member was removed (exit code 0)",
-            );
-        }
-        return if terminal.panicked {
-            note(ExitKind::Panic, Some(2), "etcd panicked (exit code 2)")
-        } else {
-            note(
-                ExitKind::Fatal,
-                Some(1),
-                "etcd exited with a fatal error (exit code 1)",
-            )
-        };
-    }
-    let signal = scan.life.signal.as_ref()?;
-    Some(ExitNote {
-        kind: ExitKind::Signal,
-        code: None,
-        text: format!("etcd was stopped by a signal ({signal})"),
-    })
 }
 
 /// Adds findings of older lives to those that ended in the last one.

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::remedy::remedy;
 use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{Hit, Identity, Scan, Terminal};
+use crate::scan::{Hit, Identity, Scan, Terminal, Writer};
 
 /// A finding from a hit.
 pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
@@ -29,20 +30,13 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         .cause
         .as_deref()
         .and_then(|cause| fill(cause, &known));
+    let (remedy, command) = remedy(signature, scan.stats.platform);
     Finding {
         id: signature.id.clone(),
         severity: signature.severity,
         cause: cause.unwrap_or_else(|| signature.title.clone()),
-        remedy: signature
-            .rancher_remedy
-            .as_ref()
-            .filter(|_| scan.stats.rancher)
-            .unwrap_or(&signature.remedy)
-            .clone(),
-        command: signature
-            .command
-            .as_deref()
-            .map(|command| for_member(command, identity)),
+        remedy,
+        command: command.map(|command| for_member(command, identity)),
         references: signature.references.clone(),
         count: hit.count,
         first: hit.first.clone(),
@@ -58,14 +52,30 @@ pub(super) fn unlisted(terminal: &Terminal) -> Finding {
         .error
         .clone()
         .unwrap_or_else(|| terminal.evidence.text.clone());
+    let (what, remedy, reference) = match terminal.writer {
+        Writer::Etcd => (
+            "etcd exited with an unrecognized error",
+            "Read the preceding log lines, and search etcd's issue tracker for the error.",
+            "https://github.com/etcd-io/etcd/issues",
+        ),
+        Writer::Host => (
+            "the k3s or RKE2 server exited with an unrecognized error",
+            "The error comes from k3s or RKE2, so etcd may not be at fault. Correct what it names, or search that project's issue tracker for it.",
+            "https://github.com/k3s-io/k3s/issues",
+        ),
+        Writer::Supervisor => (
+            "the service failed without logging a reason",
+            "Read the lines before the exit in the unit's complete journal, and check the kernel log at that time.",
+            "systemd.service(5)",
+        ),
+    };
     Finding {
         id: "unlisted-fatal".to_owned(),
         severity: Severity::Fatal,
-        cause: format!("etcd exited with an unrecognized error: {said}"),
-        remedy: "Read the preceding log lines, and search etcd's issue tracker for the error."
-            .to_owned(),
+        cause: format!("{what}: {said}"),
+        remedy: remedy.to_owned(),
         command: None,
-        references: vec!["https://github.com/etcd-io/etcd/issues".to_owned()],
+        references: vec![reference.to_owned()],
         count: 1,
         first: terminal.evidence.clone(),
         last: terminal.evidence.clone(),

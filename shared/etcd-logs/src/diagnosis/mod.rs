@@ -6,7 +6,11 @@ mod diagnose;
 mod finding;
 mod notes;
 mod order;
+mod remedy;
 mod report;
+mod state;
+#[cfg(test)]
+mod tests;
 mod types;
 
 pub use report::{LogsReport, report_text};

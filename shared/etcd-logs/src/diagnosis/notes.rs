@@ -4,21 +4,14 @@
 
 use base::human::counted;
 
-use super::types::Note;
+use super::state::{is_mostly_unrecognized, shows_a_working_member, state};
+use super::types::{MemberState, Note, Verdict};
+use crate::catalogue::Platform;
 use crate::scan::Scan;
 
 const SAVE_AGAIN: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
 
-/// Whether too little of the log was understood to call it sound.
-pub(super) fn is_inconclusive(scan: &Scan) -> bool {
-    is_mostly_unrecognized(scan) || scan.life.unreadable_warnings > 0
-}
-
-fn is_mostly_unrecognized(scan: &Scan) -> bool {
-    scan.stats.unrecognized_lines > scan.stats.recognized_lines
-}
-
-pub(super) fn notes(scan: &Scan) -> Vec<Note> {
+pub(super) fn notes(scan: &Scan, verdict: Verdict) -> Vec<Note> {
     let mut notes = Vec::new();
     let mut note = |text: &str, command: &str| {
         notes.push(Note {
@@ -26,57 +19,100 @@ pub(super) fn notes(scan: &Scan) -> Vec<Note> {
             command: command.to_owned(),
         })
     };
-    if scan.stats.cut_lines > 0 {
-        let lines = counted(scan.stats.cut_lines, "line");
+    let (life, stats) = (&scan.life, &scan.stats);
+    let state = state(life);
+    let (check_cluster, supervisor_log) = match stats.platform {
+        None => (
+            "kubectl etcd-health",
+            "journalctl -u kubelet -u containerd -u etcd",
+        ),
+        Some(Platform::Rancher) => ("kubectl etcd-health", "journalctl -u k3s -u rke2-server"),
+        Some(Platform::Talos) => ("talosctl etcd status", "talosctl service etcd"),
+        Some(Platform::Workload) => (
+            "etcdctl endpoint status --cluster",
+            "kubectl describe pod NAME",
+        ),
+    };
+    let is_second_hand = stats.second_hand_lines == stats.recognized_lines;
+    if stats.cut_lines > 0 {
+        let lines = counted(stats.cut_lines, "line");
         note(
             &format!(
                 "The log has {lines} cut short, so a problem may be missing from this report. Redirect the log to a file instead of copying it from a pager, for example:"
             ),
             SAVE_AGAIN,
         );
-    } else if is_mostly_unrecognized(scan) {
+    } else if is_mostly_unrecognized(scan) && !is_second_hand {
         note(
             "Most lines were not recognized, so a problem may be missing from this report. Save the log directly from its source, for example:",
             SAVE_AGAIN,
         );
     }
-    if scan.life.signal.is_some() && scan.life.terminal.is_none() {
-        let when = scan
-            .life
+    if is_second_hand && verdict != Verdict::Sound && state != MemberState::Crashed {
+        let (advice, command) = own_log(stats.platform);
+        note(
+            &format!(
+                "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
+            ),
+            command,
+        );
+    } else if verdict == Verdict::Unknown && !shows_a_working_member(scan) {
+        note(
+            "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:",
+            check_cluster,
+        );
+    }
+    if state == MemberState::Stopped {
+        let when = life
             .served_seconds
-            .filter(|seconds| (0..600).contains(seconds));
-        let when = when
+            .filter(|seconds| (0..600).contains(seconds))
             .map(|seconds| format!(" {seconds} s after it became ready"))
             .unwrap_or_default();
         note(
             &format!(
                 "Another process stopped etcd{when}. If that was not planned, check for a failed kubelet probe, a systemd stop or timeout, or different cgroup drivers in the kubelet and the container runtime:"
             ),
-            "journalctl -u kubelet -u containerd -u etcd",
+            supervisor_log,
         );
     }
-    if let Some(error) = scan
-        .life
-        .unmatched_error
-        .as_ref()
-        .filter(|_| scan.life.terminal.is_none() && scan.hits.iter().all(|hit| hit.over))
+    if let Some(error) = &life.unmatched_error
+        && state != MemberState::Crashed
+        && verdict < Verdict::Damaged
     {
         note(
             &format!(
-                "etcd logged an error that matches no known problem: \"{error}\". Check the cluster:"
+                "The log has an error that matches no known problem: \"{error}\". Check the cluster:"
             ),
-            "kubectl etcd-health",
+            check_cluster,
         );
     }
     let has = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    if has(&["nospace", "corrupt-cluster", "hash-divergence"])
-        && !has(&["alarm-raised"])
-        && !scan.stats.rancher
+    if life.alarm_unconfirmed
+        || has(&["nospace", "corrupt-cluster", "hash-divergence"])
+            && !has(&["alarm-raised"])
+            && stats.platform != Some(Platform::Rancher)
     {
         note(
             "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:",
-            "kubectl etcd-health",
+            check_cluster,
         );
     }
     notes
+}
+
+/// How to get etcd's own log while the API server may be down.
+fn own_log(platform: Option<Platform>) -> (&'static str, &'static str) {
+    const OVER_SSH: &str = "kubectl etcd-health --ssh USER@NODE";
+    match platform {
+        None => (
+            "On a Kubernetes node, get etcd's log with `crictl ps -a --name etcd` and `crictl logs ID`, or from /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
+            OVER_SSH,
+        ),
+        Some(Platform::Rancher) => (
+            "k3s writes etcd's log to its journal, and RKE2 to /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
+            OVER_SSH,
+        ),
+        Some(Platform::Talos) => ("Get etcd's log:", "talosctl --nodes NODE logs etcd"),
+        Some(Platform::Workload) => ("Get etcd's log:", "kubectl logs POD"),
+    }
 }

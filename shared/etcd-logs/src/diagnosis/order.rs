@@ -9,6 +9,9 @@ const TLS: std::ops::RangeInclusive<u8> = 40..=44;
 /// From this rank on it is slowness or housekeeping, which ends by itself.
 pub(super) const SLOWNESS: u8 = 55;
 
+/// From this rank on it is a refused request or housekeeping, which never makes a process exit.
+pub(super) const HARMLESS: u8 = 70;
+
 /// Whether `other` follows from `cause`, both found in the same life.
 pub(super) fn follows(other: &Signature, cause: &Signature) -> bool {
     let files = |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < SLOWNESS;

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use base::human::counted;
 
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
+use crate::catalogue::{NO_QUORUM, Platform};
 use crate::explain::wrap;
 use crate::saved::MemberLog;
 use crate::scan::Evidence;
@@ -80,6 +81,8 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
         .cause
         .as_ref()
         .filter(|cause| cause.id != "unlisted-fatal")
+        // The explanation advises commands that do not work on this platform.
+        .filter(|_| diagnosis.window.stats.platform != Some(Platform::Workload))
     {
         let _ = writeln!(
             out,
@@ -130,13 +133,30 @@ fn headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
             counted(stats.crashes, "failure")
         );
     }
+    let mut current = diagnosis
+        .cause
+        .iter()
+        .chain(&diagnosis.echoes)
+        .chain(&diagnosis.others);
     let state = match (&diagnosis.exit, diagnosis.state) {
         (Some(exit), _) => &exit.text,
+        (None, _) if current.any(|found| found.id == NO_QUORUM) => {
+            "etcd had no leader at the end of the log"
+        }
         (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
         (None, MemberState::Starting) => "etcd was not yet serving clients at the end of the log",
         (None, _) => "the log shows no start or exit",
     };
     let _ = writeln!(out, "{state}");
+    let quoted = diagnosis.cause.as_ref().map(|cause| &cause.first.text);
+    if let Some(exit) = diagnosis
+        .exit
+        .as_ref()
+        .and_then(|exit| exit.evidence.as_ref())
+        && quoted != Some(&exit.text)
+    {
+        let _ = writeln!(out, "  {}: {}", place(exit), exit.text);
+    }
     if diagnosis.window.restarting {
         out.push_str("  the log ends during a restart, so this report covers the previous run\n");
     }

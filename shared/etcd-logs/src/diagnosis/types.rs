@@ -11,9 +11,9 @@ use crate::scan::{Evidence, Identity, LogStats, PanicSeen};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// Nothing is wrong now.
+    /// The log shows a working member, and nothing is wrong now.
     Sound,
-    /// No problem was found, but too much of the log was unreadable to rule one out.
+    /// No problem was found, but the log does not show a working member either.
     Unknown,
     /// Something needs a look.
     Warning,
@@ -55,7 +55,7 @@ pub enum MemberState {
 pub enum ExitKind {
     /// A Go panic or crash: exit code 2.
     Panic,
-    /// A fatal error that etcd reported: exit code 1.
+    /// A fatal error of etcd, k3s or RKE2, or a failure that only systemd reported.
     Fatal,
     /// It left because it was removed from the cluster: exit code 0, in newer releases 1.
     Removed,
@@ -74,6 +74,9 @@ pub struct ExitNote {
     pub code: Option<u8>,
     /// The same as a sentence.
     pub text: String,
+    /// The line that shows a failure.
+    #[serde(default)]
+    pub evidence: Option<Evidence>,
 }
 
 /// One signature found, ready to be shown.

@@ -29,7 +29,9 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     if let Some(command) = &signature.command {
         let _ = writeln!(out, "\n  {}", command.replace("{member}", "NAME"));
     }
-    let _ = writeln!(out, "\nLog messages");
+    if !signature.texts.is_empty() {
+        out.push_str("\nLog messages\n");
+    }
     for text in &signature.texts {
         let _ = writeln!(out, "  {}", text.pattern.readable());
         let versions = text

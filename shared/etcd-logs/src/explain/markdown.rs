@@ -45,7 +45,9 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
                     command.replace("{member}", "NAME")
                 );
             }
-            let _ = writeln!(page, "| text | where | releases |\n|---|---|---|");
+            if !signature.texts.is_empty() {
+                page.push_str("| text | where | releases |\n|---|---|---|\n");
+            }
             for text in &signature.texts {
                 let versions = text
                     .versions

@@ -14,6 +14,10 @@ const SECRET_NAMES: &[&str] = &[
     "bearer",
     "private-key",
     "access-key",
+    // A token of k3s or RKE2, as a flag or in the form `K10HASH::server:PASSWORD`.
+    "--token",
+    "::server",
+    "::node",
 ];
 
 /// Settings whose names end in `token` and that are no secret: every member's peers know the one,

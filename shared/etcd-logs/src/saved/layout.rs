@@ -92,8 +92,11 @@ pub(super) fn unframed(line: &str) -> &str {
 
 /// Whether a line can be the rest of the previous line.
 pub(super) fn continues(line: &str) -> bool {
-    // etcd 3.4 starts with a warning that has no time.
-    !line.is_empty() && !line.contains("[WARNING] ") && !starts_record(line)
+    // etcd 3.4 starts with a warning that has no time, and etcdctl ends with an error that has none.
+    !line.is_empty()
+        && !line.contains("[WARNING] ")
+        && !line.starts_with("Error: ")
+        && !starts_record(line)
 }
 
 /// Where a second record starts in `text`. Web forms drop line breaks, and so does a power failure.

@@ -31,8 +31,8 @@ pub(super) struct Timeline<'c> {
     batch_bytes: usize,
     /// Steps forward in time minus steps back, among the lines that were held.
     trend: i64,
-    /// The last value of each clock: one per format, and the wrapper's.
-    held_times: [Option<i128>; 5],
+    /// The last value of each clock: one per format, and two for wrappers.
+    held_times: [Option<i128>; 6],
     /// The last second of each format. Formats can differ in zone and precision.
     seconds: [i64; 4],
     current: Scanner<'c>,
@@ -49,7 +49,7 @@ impl<'c> Timeline<'c> {
             batch: Vec::new(),
             batch_bytes: 0,
             trend: 0,
-            held_times: [None; 5],
+            held_times: [None; 6],
             seconds: [i64::MIN; 4],
             current,
             newer: None,
@@ -81,14 +81,10 @@ impl<'c> Timeline<'c> {
 
     fn hold(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
-        let (clock, time) = match meta.head.time {
-            Some(time) => (clock_of(meta.head.format), Some(time.as_nanosecond())),
-            None => (
-                4,
-                meta.clock
-                    .map(i128::from)
-                    .or(meta.wrapper_time.map(|time| time.as_nanosecond())),
-            ),
+        let (clock, time) = match (meta.head.time, meta.clock) {
+            (Some(time), _) => (clock_of(meta.head.format), Some(time.as_nanosecond())),
+            (None, Some(seconds)) => (4, Some(i128::from(seconds))),
+            (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
         };
         if let Some(time) = time {
             self.trend += self.held_times[clock]
@@ -119,7 +115,7 @@ impl<'c> Timeline<'c> {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
         self.oldest_first = self.trend > 0;
-        let reversed = self.trend < 0;
+        let reversed = self.trend < 0 || self.trend == 0 && self.starts_backwards(&batch);
         if reversed {
             batch.reverse();
             self.switch_to(self.current.empty());
@@ -148,6 +144,16 @@ impl<'c> Timeline<'c> {
         self.newer = (first < self.finished.len()).then(|| self.finished.remove(first));
         // One batch in the other direction is enough to change the decision.
         self.trend = -1;
+    }
+
+    /// Whether etcd's startup messages are in reverse order. Without any time, that could also be the
+    /// end of one run and the start of the next.
+    fn starts_backwards(&self, batch: &[HeldLine]) -> bool {
+        let order = |line: &HeldLine| self.current.startup_order(&line.candidates);
+        let steps: Vec<u8> = batch.iter().filter_map(order).collect();
+        self.held_times.iter().any(Option::is_some)
+            && steps.first() > steps.last()
+            && steps.is_sorted_by(|a, b| a >= b)
     }
 
     #[inline]

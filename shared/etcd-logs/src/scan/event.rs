@@ -3,8 +3,9 @@
 use super::life::Life;
 use super::matches::{captured, find};
 use super::scanner::{OtherMember, Scanner};
-use super::types::Line;
-use crate::catalogue::{EventKind, OverWhen, Searched, version_numbers};
+use super::tally::Tally;
+use super::types::{Line, Writer};
+use crate::catalogue::{Event, EventKind, OverWhen, Searched, version_numbers};
 use crate::format::Record;
 use crate::line::{Format, shown};
 
@@ -24,6 +25,15 @@ impl Scanner<'_> {
                 .events
                 .iter()
                 .any(|(event, _)| *event == OverWhen::Consistent)
+    }
+
+    /// The position of a line with these candidates among the lines of a successful start.
+    pub(crate) fn startup_order(&self, candidates: &[Searched]) -> Option<u8> {
+        let orders = candidates.iter().filter_map(|candidate| match *candidate {
+            Searched::Event(event, _) => self.catalogue.event(event)?.startup_order(),
+            _ => None,
+        });
+        orders.min()
     }
 
     /// Compares the member ID or name in a line with those of the previous lines.
@@ -54,12 +64,13 @@ impl Scanner<'_> {
         })
     }
 
-    /// Applies an event to the current run if `record` contains its text, and returns whether it does.
+    /// Applies an event to the current run if `record` contains its text, and returns whether that
+    /// explains the line.
     pub(super) fn event(
         &mut self,
         event: usize,
         text: usize,
-        number: u64,
+        line: &Line<'_>,
         record: &Record<'_>,
     ) -> bool {
         let catalogue = self.catalogue;
@@ -73,25 +84,51 @@ impl Scanner<'_> {
         else {
             return false;
         };
+        if event.platform.is_some() {
+            self.stats.platform = self.stats.platform.or(event.platform);
+            return false;
+        }
+        let number = line.number;
         let said = captured(std::slice::from_ref(text), record);
         let peer = said.get("peer").map(String::as_str);
         self.bare_messages |= record.head.format == Format::Plain
             && text.pattern.find_whole(&record.message, &mut |_, _| ())
+            && !line.meta.origin.is_second_hand()
             && event.event != EventKind::Datastore;
         match event.event {
-            EventKind::Start => self.start(event.step, number),
-            EventKind::Ready => {
+            EventKind::Start => self.start(event.step, number, record),
+            EventKind::Ready | EventKind::Datastore => {
+                if event.event == EventKind::Datastore {
+                    self.life.end(catalogue, OverWhen::Datastore, None);
+                }
                 self.life.end(catalogue, OverWhen::Ready, None);
                 self.life.become_ready(number, self.time);
             }
-            EventKind::Defragmented => self.life.end(catalogue, OverWhen::Defragmented, None),
-            EventKind::Consistent => self.life.end(catalogue, OverWhen::Consistent, None),
-            EventKind::Datastore => {
-                self.life.end(catalogue, OverWhen::Datastore, None);
-                // The test that succeeded includes clearing the alarms.
-                self.life.end(catalogue, OverWhen::Defragmented, None);
+            EventKind::ClientWorks => {
+                self.life.end(catalogue, OverWhen::Ready, None);
+                self.life.work();
             }
-            EventKind::Leader => self.life.end(catalogue, OverWhen::Leader, None),
+            EventKind::Defragmented if has_freed_space(record) => {
+                self.life.end(catalogue, OverWhen::Defragmented, None)
+            }
+            EventKind::Consistent => {
+                self.life.end(catalogue, OverWhen::Consistent, None);
+                self.life.work();
+            }
+            EventKind::Leader => {
+                self.life.end(catalogue, OverWhen::Leader, None);
+                self.life.work();
+            }
+            // A member that shuts down gives up its leader.
+            EventKind::Leaderless if self.life.summary.signal.is_none() => {
+                let tally = self.life.now.0.entry(catalogue.no_quorum);
+                tally
+                    .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
+                    .add(line, self.time, 0, None);
+            }
+            EventKind::Exit if !self.life.crashed() => {
+                self.terminal(number, record, &[], Writer::Supervisor)
+            }
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
                     self.life.connect(peer, self.time);
@@ -104,7 +141,7 @@ impl Scanner<'_> {
                 );
             }
             EventKind::Disarmed => self.life.end(catalogue, OverWhen::Disarm, None),
-            EventKind::Shutdown => {
+            EventKind::Shutdown if self.life.summary.signal.is_none() => {
                 let signal = said.get("signal").map_or("unknown", String::as_str);
                 self.life.summary.signal = Some(shown(signal));
                 self.life.summary.served_seconds = self
@@ -112,7 +149,7 @@ impl Scanner<'_> {
                     .zip(self.life.ready_time)
                     .map(|(now, ready)| now.duration_since(ready).as_secs());
             }
-            EventKind::Identity => {}
+            _ => {}
         }
         if matches!(event.event, EventKind::Start | EventKind::Identity) {
             let identity = &mut self.identity;
@@ -135,15 +172,28 @@ impl Scanner<'_> {
     }
 
     /// Continues the start that is in progress, or begins a new run.
-    fn start(&mut self, step: u8, number: u64) {
+    fn start(&mut self, step: u8, number: u64, record: &Record<'_>) {
+        self.is_hosted |= step == Event::HOST_STEP;
         if !self.life.continues_with(step) {
             if self.stats.starts == 0 {
                 self.first_step = step;
             }
             self.stats.starts += 1;
-            let old = std::mem::replace(&mut self.life, Life::new(self.stats.starts, number));
+            let mut old = std::mem::replace(&mut self.life, Life::new(self.stats.starts, number));
+            self.life.inherit_alarms(self.catalogue, &mut old);
+            if step == Event::HOST_STEP || !self.is_hosted {
+                self.life.start = Some(self.evidence(number, record));
+            }
             self.retire(old);
         }
         self.life.step = step;
     }
+}
+
+/// Whether a defragmentation shrank the database by about a tenth or more.
+fn has_freed_space(record: &Record<'_>) -> bool {
+    let bytes = |name| record.field(name)?.parse::<i64>().ok();
+    bytes("current-db-size-bytes-diff")
+        .zip(bytes("current-db-size-bytes"))
+        .is_some_and(|(change, size)| change < size / -10)
 }

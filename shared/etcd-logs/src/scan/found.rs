@@ -5,10 +5,11 @@ use std::borrow::Cow;
 use super::matches::{PEER_FIELDS, captured, find};
 use super::scanner::Scanner;
 use super::tally::Tally;
-use super::types::{Evidence, Found, Line, PanicSeen, Terminal};
-use crate::catalogue::{Searched, Severity, Signature};
+use super::types::{Evidence, Found, Line, PanicSeen, Terminal, Writer};
+use crate::catalogue::{Platform, Searched, Severity, Signature, TextKind};
 use crate::format::Record;
 use crate::line::{Format, Level, shown};
+use crate::wrapper::Origin;
 
 /// Signatures up to this rank end the process whatever the level of their line.
 const DEADLY_RANK: u8 = 20;
@@ -21,18 +22,28 @@ impl Scanner<'_> {
         let mut found = std::mem::take(&mut self.found);
         found.clear();
         let mut peer = None;
-        let mut ends_process = record.head.is_terminal();
+        let origin = line.meta.origin;
+        // Only k3s runs the Kubernetes components in etcd's process.
+        let is_fatal = record.head.is_terminal()
+            && (origin != Origin::Client || self.stats.platform == Some(Platform::Rancher));
+        let mut ends_process = is_fatal;
         for candidate in line.candidates {
             let Searched::Signature(signature, text) = *candidate else {
                 continue;
             };
             let entry = &self.catalogue.signatures()[signature];
+            // A missing file or a refused connection in such a line is that program's, not etcd's.
+            let is_not_about_etcd = match origin {
+                Origin::Client => entry.severity == Severity::Fatal,
+                Origin::RancherExit => entry.texts[text].kind == TextKind::Os,
+                _ => false,
+            };
             let mut capture = |name, value: &str| {
                 if name == "peer" {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            if !find(&entry.texts[text], record, &mut capture) {
+            if is_not_about_etcd || !find(&entry.texts[text], record, &mut capture) {
                 continue;
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= DEADLY_RANK;
@@ -51,9 +62,14 @@ impl Scanner<'_> {
             found.retain(|found| !found.wrapper);
         }
         // Errors are expected while a member shuts down.
-        if self.life.summary.signal.is_none() || record.head.is_terminal() {
+        if self.life.summary.signal.is_none() || is_fatal {
             if ends_process {
-                self.terminal(line.number, record, &found);
+                let writer = match origin {
+                    Origin::Supervisor => Writer::Supervisor,
+                    _ if origin.is_second_hand() => Writer::Host,
+                    _ => Writer::Etcd,
+                };
+                self.terminal(line.number, record, &found, writer);
             } else {
                 self.life.terminal_closed |= record.head.format.is_structured();
             }
@@ -66,15 +82,29 @@ impl Scanner<'_> {
         !self.found.is_empty()
     }
 
-    /// Notes a line after which the process exits.
-    fn terminal(&mut self, number: u64, record: &Record<'_>, found: &[Found]) {
-        let line = record.head;
-        let evidence = Evidence {
+    pub(super) fn evidence(&self, number: u64, record: &Record<'_>) -> Evidence {
+        Evidence {
             file: self.file.clone(),
             line: number,
             time: self.time,
             text: record.summary(),
-        };
+        }
+    }
+
+    /// Notes a line after which the process exits.
+    pub(super) fn terminal(
+        &mut self,
+        number: u64,
+        record: &Record<'_>,
+        found: &[Found],
+        writer: Writer,
+    ) {
+        let line = record.head;
+        let evidence = self.evidence(number, record);
+        // The journal can list an exit before the last lines of the process.
+        let says_less =
+            |known: &mut Terminal| known.writer == Writer::Supervisor && known.ids.is_empty();
+        self.life.summary.terminal.take_if(says_less);
         if line.format == Format::GoPanic {
             self.tracing = true;
             if self.life.panics.len() < PANICS {
@@ -96,7 +126,7 @@ impl Scanner<'_> {
         let terminal = self.life.summary.terminal.get_or_insert_with(|| Terminal {
             evidence: evidence.clone(),
             error: record.field("error").map(|error| shown(&error)),
-            format: line.format,
+            writer,
             panicked: false,
             fatal: false,
             ids: Vec::new(),
@@ -142,6 +172,13 @@ impl Scanner<'_> {
                 .entry(one.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, one.text, peer);
+            // klog writes no year, so the previous line's time decides when this one is outdated.
+            if line.meta.origin == Origin::Client
+                && self.time.is_none()
+                && let Some(time) = self.stats.last_time
+            {
+                tally.note_time(time);
+            }
             tally.together.extend(
                 found
                     .iter()

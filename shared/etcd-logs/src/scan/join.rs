@@ -5,6 +5,7 @@
 
 use super::life::Life;
 use super::scanner::Scanner;
+use crate::catalogue::Event;
 
 impl Scanner<'_> {
     /// A scanner with the same settings that has read nothing.
@@ -30,7 +31,8 @@ impl Scanner<'_> {
             }
             self.stats.starts -= u64::from(same_start);
             later.life.summary.number += self.stats.starts;
-            let old = std::mem::replace(&mut self.life, later.life);
+            let mut old = std::mem::replace(&mut self.life, later.life);
+            self.life.inherit_alarms(self.catalogue, &mut old);
             if !same_start {
                 self.retire(old);
             }
@@ -39,6 +41,7 @@ impl Scanner<'_> {
                 self.history.absorb_life(self.previous.replace(previous));
             }
             self.history.absorb(later.history);
+            self.restarts.append(later.restarts);
         } else {
             self.life.continue_with(self.catalogue, later.life);
         }
@@ -51,7 +54,8 @@ impl Scanner<'_> {
         stats.unrecognized_lines += more.unrecognized_lines;
         stats.starts += more.starts;
         stats.crashes += more.crashes;
-        stats.rancher |= more.rancher;
+        stats.second_hand_lines += more.second_hand_lines;
+        stats.platform = stats.platform.or(more.platform);
         stats.first_time = stats.first_time.into_iter().chain(more.first_time).min();
         stats.last_time = stats.last_time.max(more.last_time);
         stats.format = stats.format.or(more.format);
@@ -77,12 +81,16 @@ impl Scanner<'_> {
     /// start, so only then does the start turn out to be another member's.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty();
-        if !self.life.continues_with(3) {
+        if !self.life.continues_with(Event::NAME_STEP) {
             return other;
         }
         self.stats.crashes -= u64::from(self.previous.as_ref().is_some_and(Life::crashed));
+        if let Some(previous) = &self.previous {
+            self.restarts.remove(previous);
+        }
         let before = self.previous.take().or_else(|| self.opening.take());
         other.life = std::mem::replace(&mut self.life, before.unwrap_or_default());
+        self.life.inherit_alarms(self.catalogue, &mut other.life);
         self.stats.starts -= 1;
         // The other member's times must not make this member's findings look old.
         self.stats.last_time = self.life.now.last_time().or(self.stats.last_time);

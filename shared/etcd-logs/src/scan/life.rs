@@ -5,16 +5,26 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::tally::{PEERS, Tallies};
-use super::types::{LifeSummary, PanicSeen};
+use super::types::{Evidence, LifeSummary, PanicSeen};
 use crate::catalogue::{Catalogue, OverWhen, Signature};
 
 /// etcd's prober asks a peer every four seconds; what it reports may be older by an answer's time.
 const LAG: SignedDuration = SignedDuration::from_secs(6);
 
+/// The events that can end an alarm.
+const ALARM_EVENTS: [OverWhen; 4] = [
+    OverWhen::Disarm,
+    OverWhen::Datastore,
+    OverWhen::Defragmented,
+    OverWhen::Consistent,
+];
+
 /// One run of the process while it is read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Life {
     pub(super) summary: LifeSummary,
+    /// Its first line, unless it is a further start of etcd inside the same k3s or RKE2 process.
+    pub(super) start: Option<Evidence>,
     /// How far its start got, by the steps of the start events.
     pub(super) step: u8,
     pub(super) now: Tallies,
@@ -63,8 +73,39 @@ impl Life {
         self.summary.ready_line = Some(line);
         self.summary.terminal = None;
         self.summary.unreadable_warnings = 0;
-        self.summary.unmatched_error = None;
         self.ready_time = time;
+        self.work();
+    }
+
+    /// Notes that the member was seen working.
+    pub(super) fn work(&mut self) {
+        self.summary.works = true;
+        self.summary.unmatched_error = None;
+    }
+
+    /// Takes over the alarms of an earlier run, except those that this run has seen end.
+    pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
+        for event in ALARM_EVENTS {
+            if self.events.contains(&(event, None)) {
+                earlier.end(catalogue, event, None);
+            } else if earlier.events.contains(&(event, None)) {
+                // The run before `earlier` may be in a stretch that is joined later.
+                self.events.push((event, None));
+            }
+        }
+        let is_alarm = |number: &usize| {
+            catalogue
+                .signatures()
+                .get(*number)
+                .is_some_and(Signature::is_alarm)
+        };
+        let (alarms, rest) = std::mem::take(&mut earlier.now.0)
+            .into_iter()
+            .partition(|(number, _)| is_alarm(number));
+        earlier.now.0 = rest;
+        let own = std::mem::replace(&mut self.now, Tallies(alarms));
+        self.now.absorb(own);
+        self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
     }
 
     /// Adds later lines of the same run that were scanned separately.
@@ -75,6 +116,10 @@ impl Life {
         if let Some(line) = later.summary.ready_line {
             self.become_ready(line, later.ready_time);
         }
+        if later.summary.works {
+            self.work();
+        }
+        self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
         if self.summary.signal.is_none() || later.has_outcome() {
             self.now.absorb(later.now);
             self.over.absorb(later.over);
@@ -145,6 +190,12 @@ impl Life {
         {
             self.events.push((event, peer.map(str::to_owned)));
         }
+        match event {
+            OverWhen::Disarm | OverWhen::Datastore => self.summary.alarm_unconfirmed = false,
+            // etcd 3.4 logs the broken streams of a restarting peer as errors.
+            OverWhen::Peer => self.summary.unmatched_error = None,
+            _ => {}
+        }
         if matches!(event, OverWhen::Defragmented | OverWhen::Consistent)
             && self.logs_alarms(catalogue)
         {
@@ -171,6 +222,7 @@ impl Life {
             }
             if let Some(tally) = self.now.0.remove(&number) {
                 self.over.merge(number, tally);
+                self.summary.alarm_unconfirmed |= event == OverWhen::Defragmented;
             }
         }
     }

@@ -8,10 +8,13 @@ mod found;
 mod join;
 mod life;
 mod matches;
+mod restarts;
 mod scanner;
 mod tally;
 mod types;
 
 pub(crate) use scanner::{OtherMember, Scanner};
 pub(crate) use types::Line;
-pub use types::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal};
+pub use types::{
+    Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal, Writer,
+};

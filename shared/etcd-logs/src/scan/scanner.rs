@@ -3,9 +3,10 @@
 use jiff::Timestamp;
 
 use super::life::Life;
+use super::restarts::Restarts;
 use super::tally::Tallies;
 use super::types::{Found, Identity, Line, LogStats, Scan};
-use crate::catalogue::{Catalogue, Searched, Severity};
+use crate::catalogue::{Catalogue, Platform, Searched, Severity};
 use crate::error::LogError;
 use crate::format::{Record, is_source_location};
 use crate::line::{Format, Level, shown};
@@ -13,6 +14,15 @@ use crate::wrapper::{Joiner, Origin, unwrap_line};
 
 /// Functions kept of a crash.
 const FUNCTIONS: usize = 8;
+/// Routine messages that only a member with a leader writes. They make up most of a quiet log, so
+/// they are not events: they are searched for only until one is found.
+const SIGNS_OF_WORK: &[&str] = &[
+    "compact tree index",
+    "store.index: compact",
+    "finished scheduled compaction",
+    "saved snapshot",
+    "/health OK",
+];
 
 impl Catalogue {
     /// Scans one member's lines in the order given, such as the tail of a container's log.
@@ -78,6 +88,9 @@ pub(crate) struct Scanner<'c> {
     pub(super) history: Tallies,
     pub(super) previous: Option<Life>,
     pub(super) life: Life,
+    pub(super) restarts: Restarts,
+    /// Whether the log shows the starts of k3s or RKE2, which then count instead of etcd's.
+    pub(super) is_hosted: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
     /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
@@ -102,6 +115,8 @@ impl<'c> Scanner<'c> {
             history: Tallies::default(),
             previous: None,
             life: Life::new(0, 1),
+            restarts: Restarts::default(),
+            is_hosted: false,
             time: None,
             collected_later: false,
             bare_messages: false,
@@ -129,9 +144,19 @@ impl<'c> Scanner<'c> {
             self.note_line(line);
             self.stats.recognized_lines += 1;
             self.life.terminal_closed = true;
+            if !self.life.summary.works || self.life.summary.unmatched_error.is_some() {
+                self.look_for_work(line.text);
+            }
             return None;
         }
         self.examine(line, check_writer)
+    }
+
+    #[cold]
+    fn look_for_work(&mut self, text: &str) {
+        if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
+            self.life.work();
+        }
     }
 
     fn examine(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
@@ -142,13 +167,17 @@ impl<'c> Scanner<'c> {
             return Some(other);
         }
         self.note_line(line);
+        let origin = line.meta.origin;
+        if matches!(origin, Origin::Rancher | Origin::RancherExit) {
+            self.stats.platform = Some(Platform::Rancher);
+        }
         let mut matched = false;
         if record.head.format == Format::GoTrace {
             self.trace(line.text);
         } else {
             for candidate in line.candidates {
                 if let Searched::Event(event, text) = *candidate {
-                    matched |= self.event(event, text, line.number, &record);
+                    matched |= self.event(event, text, line, &record);
                 }
             }
             self.life.summary.last_line = line.number;
@@ -157,9 +186,9 @@ impl<'c> Scanner<'c> {
         let recognized = matched
             || match record.head.format {
                 Format::Plain => {
-                    let is_own = self.bare_messages
-                        || matches!(line.meta.origin, Origin::Etcd | Origin::Rancher);
-                    is_own && !line.text.starts_with('{')
+                    let is_known =
+                        self.bare_messages || origin == Origin::Etcd || origin.is_second_hand();
+                    is_known && !line.text.starts_with('{')
                 }
                 // Many programs write a date followed by text.
                 Format::GoLog => record.head.level.is_some() || record.message.starts_with("http"),
@@ -167,9 +196,15 @@ impl<'c> Scanner<'c> {
             };
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
-        self.stats.rancher |= line.meta.origin == Origin::Rancher;
+        let is_second_hand = if record.head.format == Format::Plain {
+            self.examine_plain(line, matched)
+        } else {
+            // etcd's client library writes this in the format of the server.
+            record.message.starts_with("retrying of ")
+        };
+        self.stats.second_hand_lines += u64::from(recognized && is_second_hand);
         let is_unexplained = !matched && self.life.summary.signal.is_none();
-        if is_unexplained && record.head.level == Some(Level::Error) {
+        if is_unexplained && record.head.level >= Some(Level::Error) {
             self.life.summary.unmatched_error = Some(record.summary());
         }
         // `systemctl status` replaces the middle of a long line with dots.
@@ -191,6 +226,15 @@ impl<'c> Scanner<'c> {
             }
         }
         None
+    }
+
+    /// Returns whether another program than etcd wrote a line that has no log format.
+    fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
+        let is_second_hand = line.meta.origin.is_second_hand() || matched && !self.bare_messages;
+        if !is_second_hand {
+            self.look_for_work(line.text);
+        }
+        is_second_hand
     }
 
     #[inline]
@@ -243,6 +287,7 @@ impl<'c> Scanner<'c> {
             self.opening = Some(life);
         } else {
             self.stats.crashes += u64::from(life.crashed());
+            self.restarts.add(&life);
             self.history.absorb_life(self.previous.replace(life));
         }
     }
@@ -261,19 +306,35 @@ impl<'c> Scanner<'c> {
                 .now
                 .numbers()
                 .filter_map(|number| catalogue.signatures().get(number))
-                .all(|s| s.persists || s.severity < Severity::Warning);
+                .all(|s| s.persists || s.is_alarm() || s.severity < Severity::Warning);
         let crashed = self.previous.take_if(|life| undecided && life.crashed());
         let restarting = crashed.is_some();
-        let life = crashed.unwrap_or(self.life);
+        self.restarts.add(&self.life);
+        let mut life = match crashed {
+            Some(mut crashed) => {
+                crashed.events.clear();
+                crashed.inherit_alarms(catalogue, &mut self.life);
+                crashed
+            }
+            None => self.life,
+        };
+        let is_serving = life.summary.ready_line.is_some() && life.summary.signal.is_none();
+        let restart_loop = self
+            .restarts
+            .current_loop(self.stats.last_time, is_serving)
+            .filter(|_| !life.crashed());
         let mut earlier = Tallies::default();
         earlier.absorb_life(self.opening);
         earlier.absorb(self.history);
         earlier.absorb_life(self.previous);
+        // Every start and every election begins without a leader, so that is not worth listing.
+        earlier.0.remove(&catalogue.no_quorum);
+        life.over.0.remove(&catalogue.no_quorum);
         Scan {
             life: life.summary,
-            hits: life
-                .now
-                .hits(catalogue, false)
+            hits: restart_loop
+                .into_iter()
+                .chain(life.now.hits(catalogue, false))
                 .chain(life.over.hits(catalogue, true))
                 .collect(),
             earlier: earlier.hits(catalogue, true).collect(),

@@ -106,7 +106,7 @@ impl Tally {
         self.latest.push((text, sample));
     }
 
-    fn note_time(&mut self, time: Timestamp) {
+    pub(super) fn note_time(&mut self, time: Timestamp) {
         if self.recent.len() == RECENT {
             self.recent.pop_front();
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::Searched;
+use crate::catalogue::{Platform, Searched};
 use crate::line::{Format, Wrapper, shown};
 use crate::wrapper::Meta;
 
@@ -46,6 +46,18 @@ pub struct Hit {
     pub recent: Vec<Timestamp>,
 }
 
+/// Who reported the end of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Writer {
+    /// etcd, the Go runtime or the kernel.
+    Etcd,
+    /// k3s or RKE2.
+    Host,
+    /// systemd, which does not know why the process exited.
+    Supervisor,
+}
+
 /// The end of a process as the log tells it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Terminal {
@@ -53,8 +65,8 @@ pub struct Terminal {
     pub evidence: Evidence,
     /// Its error text, where it has one apart from the message.
     pub error: Option<String>,
-    /// The format of that line, which tells a panic from an orderly fatal error.
-    pub format: Format,
+    /// Who wrote that line.
+    pub writer: Writer,
     /// Whether a Go panic or crash followed or was it.
     pub panicked: bool,
     /// Whether a logger wrote it as fatal.
@@ -80,8 +92,12 @@ pub struct LifeSummary {
     pub served_seconds: Option<i64>,
     /// Truncated warnings and errors that matched nothing, since it became ready.
     pub unreadable_warnings: u64,
-    /// The last error that matched nothing, since it became ready.
+    /// The last error that matched nothing, unless the member was seen working after it.
     pub unmatched_error: Option<String>,
+    /// Whether a line shows a working member, such as a compaction or an elected leader.
+    pub works: bool,
+    /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
+    pub alarm_unconfirmed: bool,
     /// Its end, if it did not survive something.
     pub terminal: Option<Terminal>,
 }
@@ -133,9 +149,12 @@ pub struct LogStats {
     pub recognized_lines: u64,
     /// Lines of unknown origin. Blank lines and lines of other programs are not counted.
     pub unrecognized_lines: u64,
-    /// Whether the log contains messages of k3s or RKE2.
+    /// Recognized lines that another program wrote about etcd.
     #[serde(skip)]
-    pub rancher: bool,
+    pub second_hand_lines: u64,
+    /// The platform, if it needs its own remedies.
+    #[serde(skip)]
+    pub platform: Option<Platform>,
     /// Lines whose end is missing.
     pub cut_lines: u64,
     /// The time of the first line that has one.

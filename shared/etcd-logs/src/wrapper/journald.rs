@@ -66,7 +66,7 @@ fn program(word: &str, is_syslog: bool) -> Option<&str> {
         .map(|(name, _)| name);
     let name = with_pid.or(tag)?;
     let is_known = matches!(name, "etcd" | "kernel" | "systemd" | "k3s" | "rke2");
-    let is_message = matches!(name, "" | "error" | "panic" | "raft.node");
+    let is_message = matches!(name, "" | "error" | "Error" | "panic" | "raft.node");
     (is_known || !is_message && tag.is_some() && (with_pid.is_some() || is_syslog)).then_some(name)
 }
 
@@ -88,12 +88,18 @@ pub(crate) fn origin_of(program: &str, text: &str) -> Origin {
         {
             if has(&["oom", "OOM"]) {
                 Origin::Unknown
-            } else if has(&["status=9/KILL"]) {
+            } else if has(&[
+                "ain process exited",
+                "Failed with result",
+                "Deactivated",
+                "Succeeded",
+            ]) {
                 Origin::Supervisor
             } else {
                 Origin::Foreign
             }
         }
+        "kubelet" if has(&["container=etcd "]) => Origin::Client,
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Origin::Foreign,
         // These embed etcd or pass its output on.
         "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {

@@ -32,12 +32,26 @@ pub(crate) enum Origin {
     Etcd,
     /// k3s or RKE2, about etcd.
     Rancher,
+    /// k3s or RKE2, exiting for a reason that does not mention etcd.
+    RancherExit,
+    /// A Kubernetes component, about etcd or about its own exit.
+    Client,
     /// systemd, reporting that etcd's process exited.
     Supervisor,
     /// A program whose name says nothing. Only complete log records count.
     Unrelated,
     /// Certainly not etcd.
     Foreign,
+}
+
+impl Origin {
+    /// Whether another program wrote the line about etcd.
+    pub(crate) fn is_second_hand(self) -> bool {
+        matches!(
+            self,
+            Self::Rancher | Self::RancherExit | Self::Client | Self::Supervisor
+        )
+    }
 }
 
 /// What is known about a line apart from its text.
@@ -167,7 +181,8 @@ fn peel(line: &str, depth: usize) -> Peeled<'_> {
         let text = line.trim_ascii();
         return Peeled::bare(text.into(), Head::of_text(text));
     };
-    if outer.partial || outer.meta.origin == Origin::Foreign {
+    // Another program may quote a record or a panic, which must not be taken for etcd's.
+    if outer.partial || outer.meta.origin == Origin::Foreign || outer.meta.origin.is_second_hand() {
         return outer;
     }
     let inner = match &outer.text {

@@ -80,8 +80,9 @@ fn starts_record(text: &str) -> bool {
     Head::of_record(text).is_some()
         || is_envelope()
         || text.starts_with("time=\"")
+        || runtime::is_logrus_on_terminal(text)
         || runtime::cri(prefix(text, 64)).is_some()
-        || runtime::klog(text).is_some()
+        || runtime::klog_clock(text).is_some()
 }
 
 /// Quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.

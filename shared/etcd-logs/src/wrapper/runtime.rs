@@ -5,7 +5,7 @@
 use super::{Origin, Peeled};
 use crate::format::json::{split_string, unescape};
 use crate::format::{rfc3339, time_of_day};
-use crate::line::Wrapper;
+use crate::line::{Level, Wrapper};
 
 /// Docker splits lines at this length.
 const DOCKER_PART_BYTES: usize = 16 * 1024;
@@ -50,14 +50,14 @@ pub(super) fn cri(line: &str) -> Option<Peeled<'_>> {
 /// `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
 /// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
 pub(super) fn logrus(line: &str) -> Option<Peeled<'_>> {
-    if matches!(line.get(..5)?, "INFO[" | "WARN[" | "ERRO[" | "FATA[") {
-        return Some(own_message(Peeled::new(
-            Wrapper::Logrus,
-            line.split_once("] ")?.1,
-        )));
+    if is_logrus_on_terminal(line) {
+        let (head, message) = line.split_once("] ")?;
+        let mut peeled = Peeled::new(Wrapper::Logrus, message.trim_ascii());
+        peeled.meta.clock = head.get(5..)?.parse().ok();
+        return Some(own_message(peeled, head.starts_with("FATA")));
     }
     let (time, rest) = split_string(line.strip_prefix("time=\"")?)?;
-    let (_, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
+    let (level, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
     let (message, rest) = match rest.strip_prefix('"') {
         Some(quoted) => split_string(quoted).unwrap_or((quoted, "")),
         None => rest.split_once(' ').unwrap_or((rest, "")),
@@ -71,48 +71,80 @@ pub(super) fn logrus(line: &str) -> Option<Peeled<'_>> {
         Some("etcd" | "\"etcd\"") => Origin::Etcd,
         Some(_) => Origin::Foreign,
         None if peeled.text.starts_with('{') => Origin::Unknown,
-        None => return Some(own_message(peeled)),
+        None => return Some(own_message(peeled, matches!(level, "fatal" | "panic"))),
     };
     Some(peeled)
 }
 
+pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
+    matches!(line.get(..5), Some("INFO[" | "WARN[" | "ERRO[" | "FATA["))
+}
+
 /// Most messages of k3s and RKE2 concern other components, whose errors are not etcd's.
-fn own_message(mut peeled: Peeled<'_>) -> Peeled<'_> {
+fn own_message(mut peeled: Peeled<'_>, is_fatal: bool) -> Peeled<'_> {
     let topics = [
         "etcd",
         "ETCD",
         "data store",
         "removed from the cluster",
         "alarm",
+        "Starting k3s v",
+        "Starting rke2 v",
     ];
     // These lines list the flags of other components, including their etcd endpoints.
     let relevant = !peeled.text.starts_with("Running ")
         && topics.iter().any(|topic| peeled.text.contains(topic));
     peeled.meta.wrapper = Some(Wrapper::Logrus);
-    peeled.meta.origin = if relevant {
-        Origin::Rancher
-    } else {
-        Origin::Foreign
+    peeled.meta.head.level = is_fatal.then_some(Level::Fatal);
+    peeled.meta.origin = match (relevant, is_fatal) {
+        (true, _) => Origin::Rancher,
+        (false, true) => Origin::RancherExit,
+        (false, false) => Origin::Foreign,
     };
     peeled
 }
 
-/// `E1122 07:32:27.101112 …`: a Kubernetes component in the same stream.
+/// `E1122 07:32:27.101112 1 file.go:7] …`: a Kubernetes component, such as the API server.
 pub(super) fn klog(line: &str) -> Option<Peeled<'_>> {
-    let [
-        b'I' | b'W' | b'E' | b'F',
-        b'0' | b'1',
-        _,
-        _,
-        _,
-        b' ',
-        clock @ ..,
-    ] = line.as_bytes()
-    else {
-        return None;
+    // The word "etcd" is not enough, because errors about the API server name etcd's pod.
+    let topics = [
+        ":2379",
+        "etcdserver: ",
+        "etcd cluster",
+        "etcd member",
+        "[-]etcd",
+        "container=etcd ",
+        "storage factory",
+        "storage backend",
+        "leaderelection lost",
+        "Serving securely on ",
+    ];
+    let clock = klog_clock(line)?;
+    let message = line.split_once("] ").map_or(line, |(_, message)| message);
+    let is_fatal = line.starts_with('F');
+    let mut peeled = Peeled::new(Wrapper::Prefix, message.trim_ascii());
+    peeled.meta.clock = Some(clock);
+    peeled.meta.head.level = is_fatal.then_some(Level::Fatal);
+    peeled.meta.origin = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
+        Origin::Client
+    } else {
+        Origin::Foreign
     };
-    time_of_day(clock)?;
-    let mut peeled = Peeled::new(Wrapper::Prefix, line);
-    peeled.meta.origin = Origin::Foreign;
     Some(peeled)
+}
+
+/// The seconds since midnight in a klog header.
+pub(super) fn klog_clock(line: &str) -> Option<u32> {
+    match line.as_bytes() {
+        [
+            b'I' | b'W' | b'E' | b'F',
+            b'0' | b'1',
+            _,
+            _,
+            _,
+            b' ',
+            clock @ ..,
+        ] => time_of_day(clock),
+        _ => None,
+    }
 }

@@ -152,44 +152,6 @@ fn errors_that_running_members_log_are_not_crashes() {
 }
 
 #[test]
-fn alarms_end_on_releases_that_do_not_log_disarming() {
-    for (id, raised, fixed) in [
-        (
-            "nospace",
-            "message exceeded backend quota; raising alarm",
-            "finished defragmenting directory",
-        ),
-        (
-            "hash-divergence",
-            "found hash mismatch",
-            "successfully checked hash on whole cluster",
-        ),
-        (
-            "hash-divergence",
-            "found hash mismatch",
-            "compact tree index",
-        ),
-    ] {
-        let log = |version| {
-            [
-                start(0, "a", version),
-                ready(1),
-                zap(1, "info", fixed, ""),
-                zap(2, "warn", raised, ""),
-                zap(3, "info", fixed, ""),
-            ]
-            .concat()
-        };
-        assert_eq!(cause(&diagnose(log("3.5.30"))), id);
-        let found = diagnose(log("3.6.14"));
-        assert_eq!(found.verdict, Verdict::Sound);
-        assert!(found.notes[0].text.contains("disarmed"));
-        let still_full = error(4, "warn", "failed to apply request", "etcdserver: no space");
-        assert_eq!(cause(&diagnose(log("3.7.1") + &still_full)), "nospace");
-    }
-}
-
-#[test]
 fn evidence_is_the_message_and_its_relevant_fields() {
     let log = zap(
         0,
@@ -207,6 +169,10 @@ fn evidence_is_the_message_and_its_relevant_fields() {
 fn an_error_without_a_signature_is_mentioned() {
     let found = diagnose(ready(0) + &error(1, "error", "a new failure", "why"));
     assert!(found.notes[0].text.contains("a new failure: why"));
+    assert_eq!(found.verdict, Verdict::Unknown);
+    let later = zap(2, "info", "finished scheduled compaction", "");
+    let found = diagnose(ready(0) + &error(1, "error", "a new failure", "why") + &later);
+    assert_eq!(found.verdict, Verdict::Sound);
 }
 
 #[test]

@@ -3,11 +3,14 @@
 //! Logs as people save them: wrapped, exported, reordered, mixed and truncated.
 #![allow(clippy::unwrap_used)] // also in helper functions
 
+mod alarms;
 mod causes;
+mod failures;
 mod limits;
 mod members;
 mod properties;
 mod shapes;
+mod states;
 
 use etcd_logs::{LogDiagnosis, LogError, MemberLog, MemberState, SavedLogs, Verdict, catalogue};
 

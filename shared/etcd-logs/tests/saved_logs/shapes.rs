@@ -153,7 +153,7 @@ pub fn shapes(log: &str) -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[track_caller]
-fn assert_same_in_every_shape(log: &str, expected_cause: &str) {
+pub fn assert_same_in_every_shape(log: &str, expected_cause: &str) {
     let plain = diagnose(log);
     assert_eq!(cause(&plain), expected_cause);
     let mut wrong = Vec::new();

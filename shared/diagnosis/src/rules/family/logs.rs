@@ -245,7 +245,7 @@ fn with_remedy(
     let replaces = found
         .command
         .as_ref()
-        .is_some_and(|command| command.contains("etcd-replace"));
+        .is_some_and(|command| command.contains("etcd-replace node"));
     if !replaces {
         return finding;
     }

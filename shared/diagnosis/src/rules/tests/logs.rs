@@ -424,3 +424,29 @@ fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
             .any(|id| *id == "slow-applies")
     );
 }
+
+#[test]
+fn a_fatal_line_of_k3s_is_the_cause_of_a_live_member() {
+    let line = r#"2026-11-22T07:59:01+0000 n2 k3s[7]: time="2026-11-22T07:59:01Z" level=fatal msg="starting kubernetes: bootstrap data already found and encrypted with different token""#;
+    assert_eq!(broken(&[line])[0].id, "bootstrap-token");
+}
+
+#[test]
+fn a_restart_loop_is_reported_only_for_the_member_that_fails() {
+    let starts: Vec<String> = (51..55)
+        .map(|minute| {
+            format!("2026-11-22 07:{minute}:00.000001 I | etcdmain: etcd Version: 3.4.23")
+        })
+        .collect();
+    let starts: Vec<&str> = starts.iter().map(String::as_str).collect();
+    let is_reported = |looping: usize| {
+        let mut observation = cluster(3);
+        silence(at(&mut observation, 2), ProbeErrorKind::Refused);
+        set_log(at(&mut observation, looping), &starts);
+        let found = findings(observation);
+        let mut ids = found.iter().flat_map(|f| f.echoes.iter().chain([&f.id]));
+        ids.any(|id| *id == "restart-loop")
+    };
+    assert!(is_reported(2));
+    assert!(!is_reported(1));
+}

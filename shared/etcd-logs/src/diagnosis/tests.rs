@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::{MemberState, Verdict, catalogue};
+
+fn logs_under(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    entries
+        .flat_map(|path| {
+            if path.is_dir() {
+                logs_under(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
+}
+
+/// A signature that a log does not contain cannot change its verdict, so those pairs are left out.
+#[test]
+fn no_failed_member_becomes_sound_without_one_signature() {
+    let whole = catalogue().unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let recorded = logs_under(&root.join("../../tests/fixtures/logs"));
+    let mut by_signature: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
+    let mut failed = 0;
+    for path in recorded
+        .into_iter()
+        .chain(logs_under(&root.join("tests/data/failures")))
+    {
+        let scan = whole.scan_reader(fs::File::open(&path).unwrap()).unwrap();
+        let found = whole.diagnose(&scan);
+        // A warning in the log of a running member is about a peer, a client or slowness.
+        let is_running = matches!(found.state, MemberState::Serving | MemberState::Running);
+        if found.verdict == Verdict::Damaged || !is_running {
+            failed += 1;
+            for hit in scan.hits {
+                by_signature.entry(hit.id).or_default().push(path.clone());
+            }
+        }
+    }
+    assert!(failed > 200 && by_signature.len() > 40, "{failed} logs");
+    let mut sound = Vec::new();
+    for (id, paths) in &by_signature {
+        let reduced = whole.without(id).unwrap();
+        for path in paths {
+            let scan = reduced.scan_reader(fs::File::open(path).unwrap()).unwrap();
+            if reduced.diagnose(&scan).verdict == Verdict::Sound {
+                sound.push(format!("{} without {id}", path.display()));
+            }
+        }
+    }
+    assert!(sound.is_empty(), "{}", sound.join("\n"));
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Distinguishes a restart loop from routine restarts.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::life::Life;
+use super::types::{Evidence, Hit};
+use crate::catalogue::RESTART_LOOP;
+
+/// The kubelet waits up to five minutes before a restart, and kubeadm's startup probe takes four.
+const LONGEST_GAP: SignedDuration = SignedDuration::from_mins(10);
+/// Starts kept of a log.
+const KEPT: usize = 32;
+
+/// The last starts of the process, oldest first, and whether each became ready.
+#[derive(Debug, Default)]
+pub(super) struct Restarts(VecDeque<(Evidence, bool)>);
+
+impl Restarts {
+    pub(super) fn add(&mut self, life: &Life) {
+        let ready = life.summary.ready_line.is_some();
+        match (&life.start, self.0.back_mut()) {
+            (Some(start), _) => self.push((start.clone(), ready)),
+            // k3s starts etcd twice in one process, and the second start decides.
+            (None, Some((_, was_ready))) => *was_ready = ready,
+            (None, None) => {}
+        }
+    }
+
+    /// Undoes `add`.
+    pub(super) fn remove(&mut self, life: &Life) {
+        if life.start.is_some() {
+            self.0.pop_back();
+        }
+    }
+
+    pub(super) fn append(&mut self, later: Self) {
+        later.0.into_iter().for_each(|start| self.push(start));
+    }
+
+    fn push(&mut self, start: (Evidence, bool)) {
+        if self.0.len() == KEPT {
+            self.0.pop_front();
+        }
+        self.0.push_back(start);
+    }
+
+    /// The loop that the last start belongs to. The log ends at `end`.
+    pub(super) fn current_loop(&self, end: Option<Timestamp>, is_serving: bool) -> Option<Hit> {
+        let (last, is_ready) = self.0.back()?;
+        let (mut first, mut count) = (last, 1);
+        let (mut any_ready, mut longest) = (*is_ready, SignedDuration::ZERO);
+        for (start, was_ready) in self.0.iter().rev().skip(1) {
+            let gap = first.time.zip(start.time).map(|(b, a)| b.duration_since(a));
+            // A start that became ready ends a series of starts that did not.
+            if *is_ready && !was_ready || gap.map_or(*was_ready, |gap| gap > LONGEST_GAP) {
+                break;
+            }
+            (first, count) = (start, count + 1);
+            any_ready |= was_ready;
+            longest = longest.max(gap.unwrap_or_default());
+        }
+        let limit = if is_serving { longest } else { LONGEST_GAP };
+        let has_lasted = end
+            .zip(last.time)
+            .is_some_and(|(end, start)| end.duration_since(start) > limit);
+        (count >= 3 + u64::from(any_ready) && !has_lasted).then(|| Hit {
+            id: RESTART_LOOP.to_owned(),
+            count,
+            first: first.clone(),
+            last: last.clone(),
+            captured: BTreeMap::new(),
+            peers: Vec::new(),
+            together_with: Vec::new(),
+            over: false,
+            recent: Vec::new(),
+        })
+    }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+fn full(version: &str) -> String {
+    start(0, "a", version)
+        + &ready(1)
+        + &zap(
+            2,
+            "warn",
+            "message exceeded backend quota; raising alarm",
+            "",
+        )
+}
+
+fn defragmented(change: i64) -> String {
+    let sizes = format!(r#","current-db-size-bytes-diff":{change},"current-db-size-bytes":900000"#);
+    zap(3, "info", "finished defragmenting directory", &sizes)
+}
+
+#[test]
+fn an_alarm_outlasts_a_restart_until_it_is_disarmed() {
+    let restarted = full("3.5.30") + &start(900, "a", "3.5.30") + &ready(901);
+    assert_eq!(cause(&diagnose(&restarted)), "nospace");
+    for end in ["alarm disarmed", "starting local member"] {
+        let log = restarted.clone() + &zap(902, "info", end, "");
+        assert_eq!(diagnose(log).verdict, Verdict::Sound, "{end}");
+    }
+}
+
+#[test]
+fn a_defragmentation_does_not_prove_that_an_alarm_is_gone() {
+    for log in [
+        full("3.5.30") + &defragmented(-5_000_000),
+        full("3.6.14") + &defragmented(-4096),
+        full("3.6.14")
+            + &defragmented(-5_000_000)
+            + &zap(
+                4,
+                "warn",
+                "failed to apply request",
+                r#","error":"etcdserver: no space""#,
+            ),
+    ] {
+        assert_eq!(cause(&diagnose(&log)), "nospace", "{log}");
+    }
+    let freed = diagnose(full("3.6.14") + &defragmented(-5_000_000));
+    assert_eq!((freed.verdict, cause(&freed)), (Verdict::Unknown, ""));
+    assert!(freed.notes[0].text.contains("disarmed"));
+}
+
+#[test]
+fn a_hash_mismatch_ends_on_releases_that_do_not_log_disarming() {
+    for fixed in [
+        "successfully checked hash on whole cluster",
+        "compact tree index",
+    ] {
+        let log = |version| {
+            [
+                start(0, "a", version),
+                ready(1),
+                zap(1, "info", fixed, ""),
+                zap(2, "warn", "found hash mismatch", ""),
+                zap(3, "info", fixed, ""),
+            ]
+            .concat()
+        };
+        assert_eq!(cause(&diagnose(log("3.5.30"))), "hash-divergence");
+        let found = diagnose(log("3.6.14"));
+        assert_eq!(found.verdict, Verdict::Sound);
+        assert!(found.notes[0].text.contains("disarmed"));
+    }
+}
