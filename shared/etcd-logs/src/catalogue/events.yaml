@@ -110,6 +110,7 @@
   texts:
     # The API server opens its port after it has connected to etcd.
     - { text: "Serving securely on ", kind: plain, needs: [":6443", ":6444", ":8443", ":443"] }
+    - { text: "service[etcd](Running): Health check successful", kind: plain }
 - event: harmless
   texts:
     # etcd 3.6 retries this until the first raft snapshot exists.

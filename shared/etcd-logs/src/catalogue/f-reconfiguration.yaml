@@ -153,6 +153,8 @@ signatures:
       - text: "etcdserver: can only promote a learner member which is in sync with leader"
         kind: any
         in: "etcd 3.4.13 .. etcd 3.7.1"
+      - text: "Health check failed: etcdserver: rpc not supported for learner"
+        kind: plain
       - text: "rejecting promote learner: learner is not ready"
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"

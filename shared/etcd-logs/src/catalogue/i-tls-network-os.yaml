@@ -276,6 +276,9 @@ signatures:
       - text: "connect: connection refused"
         kind: os
         except: ["127.0.0.1:2379: connect", "[::1]:2379: connect"]
+      - text: "getsockopt: connection refused"
+        kind: os
+        except: ["127.0.0.1:2379: getsockopt"]
 
   - id: net-timeout
     severity: error

@@ -1,6 +1,6 @@
 # The format is described in docs/reference/log-signatures.md; `cargo test -p etcd-logs` checks every entry.
 group: K
-title: "Messages of clients, the kubelet, k3s and RKE2"
+title: "Messages of clients, the kubelet and distributions"
 signatures:
 
   - id: bootstrap-token
@@ -100,6 +100,8 @@ signatures:
     texts:
       - text: "127.0.0.1:2379: connect: connection refused"
         kind: os
+      - text: "127.0.0.1:2379: getsockopt: connection refused"
+        kind: os
       - text: "[::1]:2379: connect: connection refused"
         kind: os
 
@@ -141,6 +143,24 @@ signatures:
       - text: "restarting failed container=etcd pod="
         kind: plain
 
+  - id: talos-restart
+    severity: error
+    rank: 56
+    origin: other
+    title: "etcd exited, and Talos restarts it"
+    meaning: >-
+      Talos starts etcd again whenever it exits. An exit without an error usually means that the
+      member was removed from the cluster.
+    remedy: >-
+      Diagnose etcd's own log on that node.
+    echo: true
+    explained_by: [learner-notready]
+    references:
+      - "siderolabs/talos#9153"
+    texts:
+      - text: "Runner Containerd(etcd) exited"
+        kind: plain
+
   - id: no-answer
     severity: error
     rank: 59
@@ -161,6 +181,15 @@ signatures:
     texts:
       - text: "context deadline exceeded"
         kind: os
+        wrapper: true
+      - text: "code = DeadlineExceeded"
+        kind: os
+        wrapper: true
+      - text: "etcd cluster is unavailable or misconfigured"
+        kind: plain
+        wrapper: true
+      - text: " is unhealthy: failed to "
+        kind: plain
         wrapper: true
       - text: "i/o timeout"
         kind: os

@@ -21,15 +21,15 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             command,
         ),
         Some(Platform::Workload) => {
-            let is_repair = |text: &str| text.contains(REPAIR_COMMAND);
-            if !is_repair(text) && !command.is_some_and(is_repair) {
-                return (text.clone(), command);
+            let is_ours = |text: &&str| text.contains(REPAIR_COMMAND);
+            let (ours, kept): (Vec<_>, Vec<_>) = text.split_inclusive(". ").partition(is_ours);
+            let mut text = kept.concat().trim_end().to_owned();
+            let rebuilds =
+                |text: &str| text.contains("replace node") || text.contains("replace recover");
+            if ours.into_iter().chain(command).any(rebuilds) {
+                text = format!("{text} {BY_HAND}").trim_start().to_owned();
             }
-            let kept = text
-                .split_inclusive(". ")
-                .filter(|sentence| !is_repair(sentence));
-            let text = format!("{} {BY_HAND}", kept.collect::<String>().trim_end());
-            (text.trim_start().to_owned(), None)
+            (text, command.filter(|command| !is_ours(command)))
         }
     }
 }

@@ -90,7 +90,7 @@ fn two(tens: u8, ones: u8) -> Option<u32> {
         .then(|| u32::from((tens - b'0') * 10 + (ones - b'0')))
 }
 
-#[inline]
+#[inline(always)]
 fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<i64> {
     const BEFORE_MONTH: [u32; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let before = BEFORE_MONTH.get(month.checked_sub(1)? as usize)?;

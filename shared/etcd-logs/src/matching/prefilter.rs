@@ -8,7 +8,7 @@ use aho_corasick::nfa::noncontiguous::NFA;
 use aho_corasick::{Anchored, BuildError};
 
 /// Only the end of a longer key is searched for, which keeps the automaton small.
-const KEY_BYTES: usize = 28;
+const KEY_BYTES: usize = 24;
 /// Text of this size pays for building the DFA.
 const DFA_FROM_BYTES: usize = 128 * 1024;
 
