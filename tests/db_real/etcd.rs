@@ -159,6 +159,16 @@ impl Etcd {
         );
     }
 
+    /// Writes 180 MiB, which is three segments of the write-ahead log. The request is built as text,
+    /// because generating and encoding that much data takes minutes in an unoptimized build.
+    pub fn fill_three_segments(&self) {
+        let six_mebibytes = "QUJD".repeat(2 << 20);
+        let body = format!(r#"{{"key":{},"value":"{six_mebibytes}"}}"#, b64("large"));
+        for _ in 0..30 {
+            post(self.port, "/v3/kv/put", &body).unwrap();
+        }
+    }
+
     pub fn delete(&self, key: &str) {
         self.call("/v3/kv/deleterange", &json!({ "key": b64(key) }));
     }

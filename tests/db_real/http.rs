@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 /// Posts `body` and gives the answer; `Err` with the text when etcd refuses.
-pub fn post(port: u16, path: &str, body: &Value) -> Result<Value, String> {
+pub fn post(port: u16, path: &str, body: &impl ToString) -> Result<Value, String> {
     let io = |error: std::io::Error| format!("{path}: {error}");
     let mut stream = TcpStream::connect(("127.0.0.1", port)).map_err(io)?;
     stream

@@ -287,10 +287,7 @@ fn a_missing_segment_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let etcd = Etcd::start("3.5.16", &data, &[]);
-    // A segment is 64 MB.
-    for n in 0..30 {
-        etcd.put(&format!("large-{}", n % 3), &value(n, 6 << 20));
-    }
+    etcd.fill_three_segments();
     etcd.stop();
     let wal = data.join("member/wal");
     let segments: Vec<String> = names(&wal)
@@ -321,10 +318,7 @@ fn a_broken_segment_that_nobody_needs_keeps_etcd_from_starting_until_it_is_moved
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
         let etcd = Etcd::start(release, &data, &["--snapshot-count", "5"]);
-        // A segment is 64 MB.
-        for n in 0..30 {
-            etcd.put(&format!("large-{}", n % 3), &value(n, 6 << 20));
-        }
+        etcd.fill_three_segments();
         etcd.stop();
         let wal = data.join("member/wal");
         let first = names(&wal).into_iter().find(|name| name.ends_with(".wal"));
