@@ -50,8 +50,9 @@ signatures:
       Before kubeadm adds a member, it asks every listed member for its status. A node that was
       reset or deleted can stay in the member list.
     remedy: >-
-      If that member's node was reset or is gone, remove the member with `etcdctl member remove`
-      and join again. Otherwise read the etcd log on that node.
+      If that member's node was reset or is gone, remove the member and join again. Otherwise read
+      the etcd log on that node.
+    command: "kubectl etcd-replace remove {address}"
     references:
       - "kubernetes/kubeadm#1432"
       - "kubernetes cmd/kubeadm/app/util/etcd/etcd.go"
@@ -71,7 +72,8 @@ signatures:
       reach the others. Its entry stays in the member list.
     remedy: >-
       Read the etcd log on the joining node. If there is none, read the kubelet's log there.
-      Remove the new member with `etcdctl member remove` before you join again.
+      Remove the new member before you join again.
+    command: "kubectl etcd-replace remove NAME"
     explained_by: [learner-notready]
     references:
       - "kubernetes/kubeadm#1353"

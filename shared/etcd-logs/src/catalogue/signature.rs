@@ -147,7 +147,7 @@ pub struct Signature {
     pub remedy: String,
     /// What to do instead on k3s and RKE2, which do not include etcdctl.
     pub rancher_remedy: Option<String>,
-    /// The command that does it; `{member}` is the member's name.
+    /// The command that does it; `{member}` is the member's name, and `{address}` the captured address.
     pub command: Option<String>,
     /// It is usually the consequence of another, often of another member's trouble.
     #[serde(default)]
@@ -176,6 +176,16 @@ pub struct Signature {
 }
 
 impl Signature {
+    /// Its command with placeholders for the values from the log.
+    pub(crate) fn example_command(&self) -> Option<String> {
+        let command = self.command.as_ref()?;
+        Some(
+            command
+                .replace("{member}", "NAME")
+                .replace("{address}", "ADDRESS"),
+        )
+    }
+
     /// Whether it reports an alarm. Alarms are stored in the database, so a restart does not end them.
     pub(crate) fn is_alarm(&self) -> bool {
         self.over_when.contains(&OverWhen::Disarm) && self.origin != Origin::Data

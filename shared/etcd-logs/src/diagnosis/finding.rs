@@ -36,7 +36,7 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         severity: signature.severity,
         cause: cause.unwrap_or_else(|| signature.title.clone()),
         remedy,
-        command: command.map(|command| for_member(command, identity)),
+        command: command.map(|command| for_member(command, identity, hit)),
         references: signature.references.clone(),
         count: hit.count,
         first: hit.first.clone(),
@@ -98,8 +98,8 @@ fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
     Some(out)
 }
 
-/// The command with the member's name, if the log tells it.
-fn for_member(command: &str, identity: &Identity) -> String {
+/// The command with the member's name or address, if the log tells it.
+fn for_member(command: &str, identity: &Identity, hit: &Hit) -> String {
     let plain = |name: &&String| {
         !name.is_empty()
             && !name.starts_with('-')
@@ -108,5 +108,8 @@ fn for_member(command: &str, identity: &Identity) -> String {
                 .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
     let name = identity.name.as_ref().filter(plain);
-    command.replace("{member}", name.map_or("NAME", String::as_str))
+    let address = hit.captured.get("address").filter(plain);
+    command
+        .replace("{member}", name.map_or("NAME", String::as_str))
+        .replace("{address}", address.map_or("ADDRESS", String::as_str))
 }

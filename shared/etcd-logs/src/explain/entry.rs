@@ -26,8 +26,8 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     );
     let _ = writeln!(out, "\nWhat it means\n{}", wrap(&signature.meaning, "  "));
     let _ = writeln!(out, "\nWhat to do\n{}", wrap(&signature.remedy, "  "));
-    if let Some(command) = &signature.command {
-        let _ = writeln!(out, "\n  {}", command.replace("{member}", "NAME"));
+    if let Some(command) = signature.example_command() {
+        let _ = writeln!(out, "\n  {command}");
     }
     if !signature.texts.is_empty() {
         out.push_str("\nLog messages\n");

@@ -38,12 +38,8 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
                 "{}\n\n**What to do.** {}\n",
                 signature.meaning, signature.remedy
             );
-            if let Some(command) = &signature.command {
-                let _ = writeln!(
-                    page,
-                    "```sh\n{}\n```\n",
-                    command.replace("{member}", "NAME")
-                );
+            if let Some(command) = signature.example_command() {
+                let _ = writeln!(page, "```sh\n{command}\n```\n");
             }
             if !signature.texts.is_empty() {
                 page.push_str("| text | where | releases |\n|---|---|---|\n");

@@ -52,7 +52,7 @@ const FAILURES: &[(&str, Verdict, &str, &str)] = &[
         "kubeadm-dead-member",
         Damaged,
         "join-dead-member",
-        "10.0.0.3 does not answer",
+        "kubectl etcd-replace remove 10.0.0.3",
     ),
     (
         "talos-learner",
