@@ -13,12 +13,15 @@ signatures:
       8 GiB). While the NOSPACE alarm is active, the cluster accepts only reads and deletes.
       Defragment the leader last, and find out which keys are growing.
     remedy: >-
-      Run `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time, then
+      `kubectl etcd-replace defrag` frees the space and disarms the alarm. With etcdctl, run
+      `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time, then
       `etcdctl alarm disarm`. Do not disarm while a CORRUPT alarm is active.
     rancher_remedy: >-
-      Add `quota-backend-bytes=8589934592` (or more than the current size) to `etcd-arg` in
+      Run `kubectl etcd-replace defrag`. If that frees too little or etcd does not start, add
+      `quota-backend-bytes=8589934592` (or more than the current size) to `etcd-arg` in
       /etc/rancher/k3s/config.yaml or /etc/rancher/rke2/config.yaml. Restart one server at a
       time: it defragments etcd and clears the alarm at startup.
+    command: "kubectl etcd-replace defrag"
     over_when: [disarm, defragmented, datastore]
     references:
       - "etcd docs: op-guide/maintenance"

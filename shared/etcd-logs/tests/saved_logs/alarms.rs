@@ -71,3 +71,18 @@ fn a_hash_mismatch_ends_on_releases_that_do_not_log_disarming() {
         assert!(found.notes[0].text.contains("disarmed"));
     }
 }
+
+#[test]
+fn a_full_database_gets_the_defrag_command_on_supported_platforms() {
+    let found = diagnose(full("3.5.30")).cause.unwrap();
+    assert_eq!(found.command.unwrap(), "kubectl etcd-replace defrag");
+    let peer = zap(
+        3,
+        "info",
+        "added member",
+        r#","url":"http://db-0.db.prod.svc:2380""#,
+    );
+    let found = diagnose(full("3.5.30") + &peer).cause.unwrap();
+    assert_eq!(found.command, None);
+    assert!(found.remedy.starts_with("With etcdctl"), "{}", found.remedy);
+}
