@@ -85,7 +85,7 @@ impl Catalogue {
             others: show(&others),
             noted: show(&noted),
             earlier,
-            notes: notes(scan, verdict),
+            notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
             exit: state::exit(&scan.life),
             identity: scan.identity.clone(),

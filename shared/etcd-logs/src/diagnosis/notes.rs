@@ -6,12 +6,12 @@ use base::human::counted;
 
 use super::state::{is_mostly_unrecognized, shows_a_working_member, state};
 use super::types::{MemberState, Note, Verdict};
-use crate::catalogue::Platform;
+use crate::catalogue::{Origin, Platform, Signature};
 use crate::scan::Scan;
 
 const SAVE_AGAIN: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
 
-pub(super) fn notes(scan: &Scan, verdict: Verdict) -> Vec<Note> {
+pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
     let mut notes = Vec::new();
     let mut note = |text: &str, command: &str| {
         notes.push(Note {
@@ -84,6 +84,13 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict) -> Vec<Note> {
                 "The log has an error that matches no known problem: \"{error}\". Check the cluster:"
             ),
             check_cluster,
+        );
+    }
+    let is_corrupt = cause.is_some_and(|cause| cause.group == 'A' && cause.origin == Origin::Data);
+    if is_corrupt && state == MemberState::Crashed && stats.platform.is_none() {
+        note(
+            "If no member has a usable database and there is no snapshot, rebuild the database from what is left:",
+            "kubectl etcd-replace recover --salvage",
         );
     }
     let has = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
