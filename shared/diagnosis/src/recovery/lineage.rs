@@ -180,3 +180,45 @@ fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
 }
+
+#[cfg(test)]
+mod tests {
+    use etcd_files::{ChangeKind, EntryPosition, LogEntry, MemberChange};
+
+    use super::*;
+    use crate::model::MemberId;
+
+    fn log(checksums: &[u32]) -> WalHistory {
+        let mut history = WalHistory::from_first_segment();
+        for (index, &checksum) in (1..).zip(checksums) {
+            let (term, kind) = (2, EntryKind::Write);
+            history.add_entry(
+                index,
+                LogEntry {
+                    term,
+                    checksum,
+                    kind,
+                },
+            );
+        }
+        history
+    }
+
+    #[test]
+    fn only_a_forced_removal_can_leave_acknowledged_writes_behind() {
+        let lost = |own: &[u32], kind, member_id| {
+            let mut cluster = log(&[1, 2, 9]);
+            cluster.add_member_change(MemberChange {
+                position: EntryPosition { term: 2, index: 3 },
+                member_id,
+                kind,
+                peer_urls: Vec::new(),
+            });
+            writes_lost_by_force(&log(own), &cluster, MemberId(7))
+        };
+        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 7), 2);
+        assert_eq!(lost(&[1, 2], ChangeKind::ForcedRemove, 7), 0);
+        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::Remove, 7), 0);
+        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 8), 0);
+    }
+}
