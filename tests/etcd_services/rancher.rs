@@ -2,17 +2,28 @@
 
 //! RKE2 and k3s. These are STAND-INS unless `LAB_RKE2_BINARY` or `LAB_K3S_BINARY` names a binary.
 
+use lab::Scenarios;
 use lab::Style::{K3s, Rke2};
+use serde_json::{Value, json};
 
-use crate::operator::{Operator, health_binary, power_cut_steps};
+use crate::operator::{Operator, REPLACE, health_binary, power_cut_steps};
 
 const REFUSED: i32 = 3;
+const PLANNED: i32 = 4;
 const BLOCKS_RESET: &str = "`--cluster-reset` fails on this node";
 const EXPERIMENTAL: &str = "is experimental. It was tested against stand-ins only.";
 
 #[test]
 fn k3s_servers_rejoin_their_cluster() {
     let operator = Operator::new("k3s", [K3s; 3]);
+    let mut scenarios = Scenarios::default();
+    scenarios.run("HTTP endpoints", || http_endpoints_are_read(&operator));
+    scenarios.run("join conditions", || {
+        a_server_that_could_not_join_is_refused(&operator)
+    });
+    scenarios.run("duplicate key", || the_last_duplicate_key_wins(&operator));
+    scenarios.run("mounts", || only_a_mount_in_the_data_matters(&operator));
+    scenarios.end();
 
     // The first server has no `server` setting. A flag that leads back to it cannot be overridden.
     operator.lab.corrupt(0).unwrap();
@@ -99,9 +110,104 @@ fn k3s_servers_rejoin_their_cluster() {
 
     // Someone deleted the directory, and with it the member's name.
     operator.shell(1, &format!("systemctl stop k3s; rm -r {data}"));
-    operator.assert_repairs(1, || {
-        operator.replace("node n2 --ssh n3 --trust-image-version --yes", 0, &[])
+    operator.assert_repairs(1, || the_server_is_awaited(&operator));
+}
+
+/// Port 2379 serves only gRPC, and the HTTP endpoints listen on each node's loopback address.
+fn http_endpoints_are_read(operator: &Operator) {
+    let report = operator.health();
+    let members = report["observation"]["members"].as_array().unwrap();
+    assert_eq!(members.len(), 3);
+    for member in members {
+        for probe in ["metrics", "http_health", "http_readyz"] {
+            assert_eq!(member[probe]["outcome"], "answered", "{}", member[probe]);
+        }
+        assert!(member["metrics"]["value"]["now"]["values"]["etcd_server_has_leader"] == 1.0);
+    }
+    assert_eq!(report["skipped_checks"], json!([]));
+
+    // One node cannot reach the loopback addresses of the others.
+    let local = operator.on_node(0, &health_binary(), "-o json").stdout;
+    let local: Value = serde_json::from_str(&local).unwrap();
+    let skipped = &local["skipped_checks"][0];
+    assert_eq!(
+        skipped["checks"],
+        json!(["disk", "load", "health pages", "clock"])
+    );
+    let names = skipped["members"].as_array().unwrap().iter();
+    let mut nodes: Vec<_> = names.map(|name| &name.as_str().unwrap()[..2]).collect();
+    nodes.sort_unstable();
+    assert_eq!(nodes, ["n2", "n3"]);
+    let text = operator.on_node(0, &health_binary(), "-o wide").stdout;
+    assert!(text.contains("Not checked on n"), "{text}");
+}
+
+/// Runs `check` while the second server has these lines at the end of its configuration.
+fn with_settings(operator: &Operator, lines: &str, check: impl FnOnce()) {
+    struct Restore<'a>(&'a Operator);
+    impl Drop for Restore<'_> {
+        fn drop(&mut self) {
+            let _ = (self.0.lab).shell(1, "cat /run/config.yaml >/etc/rancher/k3s/config.yaml");
+        }
+    }
+    operator.shell(
+        1,
+        &format!("cd /etc/rancher/k3s; cp config.yaml /run; echo '{lines}' >>config.yaml"),
+    );
+    let _restore = Restore(operator);
+    check();
+}
+
+const PLAN_SECOND: &str = "node n2 --ssh n1 --even-if-healthy";
+
+fn a_server_that_could_not_join_is_refused(operator: &Operator) {
+    let state = || {
+        let unit = operator.shell(1, "systemctl show -p InvocationID,ActiveState k3s");
+        (unit, operator.lab.member_list(0).unwrap())
+    };
+    with_settings(operator, "disable-network-policy: true", || {
+        let before = state();
+        let phrases = ["join-server", "disable-network-policy is true, but false"];
+        operator.replace(PLAN_SECOND, REFUSED, &phrases);
+        operator.replace(&format!("{PLAN_SECOND} --yes"), REFUSED, &phrases);
+        assert_eq!(state(), before);
     });
+    let done = operator.on_node(1, REPLACE, "node n2 --even-if-healthy");
+    let text = done.stdout + &done.stderr;
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains("were not compared"), "{text}");
+}
+
+fn the_last_duplicate_key_wins(operator: &Operator) {
+    let lines = "cluster-domain: other.example\ncluster-domain: cluster.local";
+    with_settings(operator, lines, || {
+        operator.replace(PLAN_SECOND, PLANNED, &[])
+    });
+}
+
+/// The mounts exist only in the node's mount namespace. The one for snapshots stays there for the
+/// replacement of this server.
+fn only_a_mount_in_the_data_matters(operator: &Operator) {
+    let data = K3s.data_dir();
+    let mount = |path: &str| operator.shell(1, &format!("mkdir {path}; mount -t tmpfs x {path}"));
+    mount(&format!("{data}/../snapshots"));
+    operator.replace(PLAN_SECOND, PLANNED, &[]);
+    mount(&format!("{data}/disk"));
+    operator.replace(PLAN_SECOND, REFUSED, &["data-mount-point", "etcd/disk"]);
+    operator.shell(1, &format!("umount {data}/disk; rmdir {data}/disk"));
+}
+
+/// `cargo xtask soak` delays the server for longer than the replacement waits.
+fn the_server_is_awaited(operator: &Operator) {
+    let (seconds, phrase, state) = match std::env::var_os("ETCD_SERVICES_NEVER_READY") {
+        Some(_) => (3600, "k3s.service has not started yet", "activating"),
+        None => (15, "k3s.service is active", "active"),
+    };
+    operator.shell(1, &format!("echo {seconds} >/run/ready-delay"));
+    operator.replace("node n2 --ssh n3 --trust-image-version --yes", 0, &[phrase]);
+    let unit = operator.shell(1, "systemctl show --value -p ActiveState k3s");
+    assert_eq!(unit.trim(), state);
+    operator.shell(1, "rm /run/ready-delay; systemctl is-active k3s || systemctl restart k3s");
 }
 
 #[test]
@@ -112,6 +218,8 @@ fn rke2_servers_rejoin_their_cluster() {
         report.success && !report.stdout.contains("process-not-a-member"),
         "{report:?}"
     );
+
+    http_endpoints_are_read(&operator);
 
     operator.lab.mount_disk(1).unwrap();
     // etcd outlives the service, `server` leads back to the same node, and the data moves to another disk.

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs::{self, File};
-use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::fs;
+use std::process::Command;
 
-use lab::{Leash, PATIENCE, Run, Scenarios, until};
+use lab::Scenarios;
 
+use crate::terminal::{PASSWORD, Terminal};
 use crate::workstation::{Workstation, expect};
-
-const PASSWORD: &str = "it's the $lab password";
 
 #[test]
 fn logins_work_or_name_the_next_step() {
@@ -104,43 +102,15 @@ fn a_failed_login_is_a_short_error(user: &Workstation) {
 }
 
 fn sudo_asks_once_on_a_terminal(user: &Workstation) {
-    let (code, screen) = type_at_prompt(user, PASSWORD);
-    assert_eq!(code, Some(0), "{screen}");
+    let health = user.health("-ojson --ssh operator@n1");
+    let screen = Terminal::run(user, &health).finish(PASSWORD, 0);
     assert_eq!(screen.matches("[sudo] password").count(), 1, "{screen}");
     assert_eq!(screen.matches(r#""seen_on": "ssh://operator@"#).count(), 3);
     // This covers the screen and ssh's arguments too.
     assert!(!user.has_stored("$lab password"));
 
-    let (code, screen) = type_at_prompt(user, "mistyped");
-    assert_eq!(code, Some(2), "{screen}");
+    let screen = Terminal::run(user, &health).finish("mistyped", 2);
     assert!(screen.contains("rejected the password"), "{screen}");
-}
-
-fn type_at_prompt(user: &Workstation, password: &str) -> (Option<i32>, String) {
-    let health = user.health("-ojson --ssh operator@n1");
-    let words = std::iter::once(health.get_program()).chain(health.get_args());
-    let line = base::shell::join(words.map(|word| word.to_str().unwrap()));
-    let path = user.home.path().join("screen");
-    let mut script = user.command("script");
-    script.args(["-qec", &format!("stty echo; tty; exec {line}"), "/dev/null"]);
-    script
-        .stdin(Stdio::piped())
-        .stdout(File::create(&path).unwrap());
-    let mut child = script.spawn().unwrap();
-    let mut keyboard = child.stdin.take().unwrap();
-    let mut child = Leash::from(child);
-    until("the prompt, with echo turned off", PATIENCE, || {
-        let screen = fs::read_to_string(&path).unwrap();
-        let stty = Run::new("stty").args(["-aF", screen.lines().next().unwrap_or_default()]);
-        let is_silent = stty.ok().is_ok_and(|modes| modes.contains("-echo "));
-        is_silent.then_some(()).ok_or(screen)
-    })
-    .unwrap();
-    writeln!(keyboard, "{password}").unwrap();
-    (
-        child.wait().unwrap().code(),
-        fs::read_to_string(path).unwrap(),
-    )
 }
 
 fn a_jump_host_is_used(user: &Workstation) {

@@ -6,4 +6,6 @@
 
 mod login;
 mod replacement;
+mod settings;
+mod terminal;
 mod workstation;

@@ -9,17 +9,17 @@ use super::services::write_program;
 use crate::error::{LabError, Result};
 use crate::run::Run;
 
-/// The accounts that exist on the nodes only, with their password hashes. All use the lab's key.
+/// The accounts that exist on the nodes only, with their password hashes.
 /// `ubuntu` has passwordless sudo, `operator` needs the password `it's the $lab password`, and
-/// `guest` has no sudo rights but is the only one who may forward connections, as on a jump host.
-const USERS: [(&str, &str); 3] = [
+/// `guest` and `bastion` have no sudo rights but may forward connections, as on a jump host.
+/// `bastion` logs in with the password of `operator` instead of the key.
+const USERS: [(&str, &str); 4] = [
     ("ubuntu", "*"),
-    (
-        "operator",
-        "$5$lab$HcBlUa0n41gXd5iAzcQBp.bj2FLUklUAiknCu8cz6u1",
-    ),
+    ("operator", PASSWORD_HASH),
     ("guest", "*"),
+    ("bastion", PASSWORD_HASH),
 ];
+const PASSWORD_HASH: &str = "$5$lab$HcBlUa0n41gXd5iAzcQBp.bj2FLUklUAiknCu8cz6u1";
 
 /// The lab's ssh keys: one for the user, one for all nodes.
 #[derive(Debug)]
@@ -114,7 +114,8 @@ impl SshKeys {
              PidFile none\nUsePAM no\nStrictModes no\nPasswordAuthentication no\n\
              PermitRootLogin prohibit-password\nMaxStartups 100\nMaxSessions 100\n\
              PrintMotd no\nSetEnv PATH={}\nDisableForwarding yes\nBanner /etc/ssh/banner\n\
-             Match User guest\n    DisableForwarding no\n",
+             Match User guest,bastion\n    DisableForwarding no\n\
+             Match User bastion\n    PasswordAuthentication yes\n    PubkeyAuthentication no\n",
             crate::run::search_path()
         );
         let path = ssh.join("sshd_config");

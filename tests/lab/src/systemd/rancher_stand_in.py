@@ -4,6 +4,7 @@
 It runs a real etcd and decides from the files on disk whether to restart, join or create a
 cluster. It also implements --cluster-reset, without a snapshot to restore.
 It has no Kubernetes, kubelet or container runtime, and it compares no certificates.
+If /run/ready-delay exists, it reports readiness that many seconds after etcd has started.
 """
 import ctypes, fcntl, glob, http.server, json, os, secrets, signal, socket, subprocess
 import sys, threading, time, urllib.request
@@ -41,6 +42,11 @@ DATA, TLS, TOKEN = ROOT / "server/db/etcd", ROOT / "server/tls/etcd", ROOT / "se
 MANIFEST = ROOT / "agent/pod-manifests/etcd.yaml"
 POD_GROUP = Path("/sys/fs/cgroup/kubepods")
 RESET_FLAG = ROOT / "server/db/reset-flag"
+READY_DELAY = Path("/run/ready-delay")
+# Some of the settings in which a joining server must match its peer, with their defaults.
+CRITICAL = {key: SETTINGS.get(key, default) for key, default in [
+    ("cluster-cidr", "10.42.0.0/16"), ("cluster-domain", "cluster.local"),
+    ("disable-cloud-controller", "false"), *[("disable-network-policy", "false")] * (PROGRAM == "k3s")]}
 CLIENT, PEER = (f"https://{SETTINGS['node-ip']}:{port}" for port in (2379, 2380))
 
 
@@ -57,7 +63,7 @@ class Supervisor(http.server.BaseHTTPRequestHandler):
             return self.send_error(401)
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(json.dumps(etcdctl("member", "list")).encode())
+        self.wfile.write(json.dumps({"critical": CRITICAL, **etcdctl("member", "list")}).encode())
 
 
 def join(name, token):
@@ -66,9 +72,12 @@ def join(name, token):
     url = SETTINGS["server"].replace("https:", "http:") + "/db/info"
     try:
         request = urllib.request.Request(url, headers={"Authorization": token})
-        members = json.load(urllib.request.urlopen(request, timeout=20))["members"]
+        peer = json.load(urllib.request.urlopen(request, timeout=20))
     except (OSError, TypeError) as error:
         fatal(f"failed to get CA certs: {error}")
+    if peer["critical"] != CRITICAL:
+        fatal("critical configuration value mismatch between servers")
+    members = peer["members"]
     if any(m.get("name", name) != name and m["name"][:-9] == HOST for m in members):
         fatal("duplicate node name found, please use a unique name for this node")
     others = [m for m in members if PEER not in m["peerURLs"]]
@@ -94,6 +103,9 @@ def configure(reset=False):
     token = Path(SETTINGS["token-file"]).read_text() if "token-file" in SETTINGS else SETTINGS["token"]
     config = {"name": name, "data-dir": str(DATA), "advertise-client-urls": CLIENT,
               "listen-client-urls": f"https://127.0.0.1:2379,{CLIENT}",
+              # With these, port 2379 serves only gRPC.
+              "listen-client-http-urls": "https://127.0.0.1:2382",
+              "listen-metrics-urls": "http://127.0.0.1:2381",
               "listen-peer-urls": f"https://127.0.0.1:2380,{PEER}",
               "heartbeat-interval": 250, "election-timeout": 2500}
     if reset:
@@ -206,5 +218,7 @@ while not etcdctl("get", "health"):
     time.sleep(1)
 server = http.server.ThreadingHTTPServer((SETTINGS["node-ip"], 9345 if PROGRAM == "rke2" else 6443), Supervisor)
 threading.Thread(target=server.serve_forever).start()
+# The real programs are ready only when their API server is.
+time.sleep(int(READY_DELAY.read_text()) if READY_DELAY.exists() else 0)
 socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"READY=1", os.environ["NOTIFY_SOCKET"])
 manage_learners()
