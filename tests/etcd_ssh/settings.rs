@@ -17,6 +17,7 @@ use Setting::{
 };
 
 const INTERRUPTED: i32 = 5;
+const KILLED_BY_SIGINT: i32 = 130;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Setting {
@@ -123,7 +124,7 @@ fn a_jump_host_waits_for_its_user(user: &Workstation) {
     let mut terminal = Terminal::run(user, &setup.health("ubuntu"));
     terminal.answer_until(PASSWORD, Terminal::is_asking);
     terminal.press_ctrl_c();
-    let screen = terminal.finish(PASSWORD, 1);
+    let screen = terminal.finish(PASSWORD, KILLED_BY_SIGINT);
     assert_eq!(terminal.prompts(), 1, "{screen}");
 
     // A login without prompts gets three times the dial timeout, and this user takes longer.
@@ -157,11 +158,14 @@ impl<'a> Setup<'a> {
         let setup = Self { user, directory };
         let mut rest = fs::read_to_string(user.lab.ssh().config).unwrap();
         let jump = user.lab.node(0).address;
-        let mut config = format!("Host jump\nHostName {jump}\nProxyJump none\nHost *\nBatchMode no\n");
+        let mut config =
+            format!("Host jump\nHostName {jump}\nProxyJump none\nHost *\nBatchMode no\n");
         for setting in settings {
             match setting {
                 ControlMaster | OpenMaster => {
-                    config += &format!("ControlMaster auto\nControlPath {path}/%C.socket\nControlPersist 300\n");
+                    config += &format!(
+                        "ControlMaster auto\nControlPath {path}/%C.socket\nControlPersist 300\n"
+                    );
                 }
                 PasswordJumpHost => config += "ProxyJump bastion@jump\n",
                 RemoteCommand => config += "RemoteCommand tmux attach\nRequestTTY force\n",

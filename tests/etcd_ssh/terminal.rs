@@ -52,7 +52,10 @@ impl Terminal {
 
     pub fn prompts(&self) -> usize {
         let screen = self.screen();
-        PROMPTS.map(|text| screen.matches(text).count()).iter().sum()
+        PROMPTS
+            .map(|text| screen.matches(text).count())
+            .iter()
+            .sum()
     }
 
     /// Whether a new prompt is shown and echo is turned off.

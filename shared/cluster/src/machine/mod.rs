@@ -19,6 +19,7 @@ pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata,
 pub use local::LocalMachine;
 use node_helper::HelperSource;
 use node_helper::frames::GREETING;
+pub use node_helper::long_version;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
 
 /// This machine, if it runs Linux and can therefore be an etcd node.
@@ -46,9 +47,6 @@ pub async fn over_agent(
             String::from_utf8_lossy(&line).trim()
         )));
     }
-    Ok(Arc::new(remote::RemoteMachine {
-        name,
-        agent: agent::Agent::new(stdout, stdin),
-        _ssh: None,
-    }))
+    let agent = agent::Agent::new(stdout, stdin);
+    Ok(Arc::new(remote::RemoteMachine::new(name, agent, None)))
 }

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use node_helper::{Outcome, frames};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Child;
+use tokio::sync::OnceCell;
 
 use super::agent::{Agent, RemoteProcess};
 use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
@@ -17,13 +18,24 @@ const PATH: &str =
 
 /// A machine on which the node helper runs as an agent, as root.
 pub(super) struct RemoteMachine {
-    pub name: String,
-    pub agent: Agent,
+    name: String,
+    agent: Agent,
     /// Killed on drop, which ends the agent.
     pub _ssh: Option<Child>,
+    /// Set once the helper has started a copy of itself. One in a container never has to.
+    can_detach: OnceCell<()>,
 }
 
 impl RemoteMachine {
+    pub fn new(name: String, agent: Agent, ssh: Option<Child>) -> Self {
+        Self {
+            name,
+            agent,
+            can_detach: OnceCell::new_with(ssh.is_none().then_some(())),
+            _ssh: ssh,
+        }
+    }
+
     fn lost(&self) -> io::Error {
         let message = format!("the connection to {} was lost", self.name);
         io::Error::new(ErrorKind::ConnectionAborted, message)
@@ -46,6 +58,23 @@ impl RemoteMachine {
         let code = process.exit.await?.ok_or_else(|| self.lost())?;
         output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
         Ok(output)
+    }
+
+    /// A repair locks the database from a detached helper, but only after it has stopped etcd. A node
+    /// that forbids this, as fapolicyd's default rules do, must fail before that.
+    async fn check_detach(&self) -> io::Result<()> {
+        let output = self
+            .output(&["detach", HELPER_NAME, "version"], &[])
+            .await?;
+        if !output.stdout.is_empty() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the node helper cannot execute itself, which it must do to lock the database: {}. \
+             Check whether a policy on the node forbids it, for example with \
+             `systemctl status fapolicyd`",
+            failure(&output.stderr)
+        )))
     }
 
     async fn query(&self, arguments: &[&str]) -> io::Result<Vec<u8>> {
@@ -133,7 +162,8 @@ impl Machine for RemoteMachine {
 
     async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
         let env = ["exec", "/usr/bin/env", "-i", PATH, "LC_ALL=C"];
-        self.run_helper(&[&env, command].concat(), &[]).await
+        let arguments = [&["buffer", "0", "--"], &env[..], command].concat();
+        self.output(&arguments, &[]).await
     }
 
     async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>> {
@@ -153,6 +183,8 @@ impl Machine for RemoteMachine {
     }
 
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+        let check = || self.check_detach();
+        self.can_detach.get_or_try_init(check).await?;
         let length = input.len().to_string();
         let arguments = [&["buffer", &length, "--"], arguments].concat();
         self.output(&arguments, input).await

@@ -34,11 +34,8 @@ async fn remote() -> RemoteMachine {
         .read_exact(&mut [0; frames::GREETING.len()])
         .await
         .unwrap();
-    RemoteMachine {
-        name: "the agent".to_owned(),
-        agent: Agent::new(stdout, child.stdin.take().unwrap()),
-        _ssh: Some(child),
-    }
+    let agent = Agent::new(stdout, child.stdin.take().unwrap());
+    RemoteMachine::new("the agent".to_owned(), agent, Some(child))
 }
 
 async fn machines() -> [Box<dyn Machine>; 2] {

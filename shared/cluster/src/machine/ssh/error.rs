@@ -6,6 +6,9 @@ use db_report::printable;
 
 use super::destination::Destination;
 
+/// Printed in place of a prompt during a login that must not ask.
+pub(super) const PROMPT_REFUSED: &str = "kubectl-etcd:prompt";
+
 /// Why a login failed. Nothing on the node has been changed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LoginError {
@@ -13,6 +16,12 @@ pub(super) enum LoginError {
     UnknownHostKey,
     ChangedHostKey,
     Denied(String),
+    /// A jump host asked a question.
+    NeedsPrompt,
+    /// A `ProxyCommand` or a jump host's client exited without a known cause. It may need a terminal.
+    ProxyFailed(String),
+    RemoteCommand,
+    SharedConnectionSilent,
     Unreachable(String),
     SudoNeedsPassword,
     SudoWrongPassword,
@@ -31,16 +40,29 @@ impl LoginError {
             Self::ChangedHostKey
         } else if line_with("Host key verification failed").is_some() {
             Self::UnknownHostKey
+        } else if line_with(PROMPT_REFUSED).is_some() {
+            Self::NeedsPrompt
+        } else if line_with("Cannot execute command-line and remote command").is_some() {
+            Self::RemoteCommand
         } else if let Some(line) = line_with("Permission denied (")
             .or_else(|| line_with("Too many authentication failures"))
         {
             Self::Denied(last_line(line))
-        } else if let Some(line) = line_with("ssh: not found") {
-            Self::NoSshClient(last_line(line))
         } else {
             // Through a jump host, the last line only says that the connection was closed.
-            let cause = line_with("ssh: ").or_else(|| line_with("open failed"));
-            Self::Unreachable(last_line(cause.unwrap_or(stderr)))
+            let cause = ["ssh: ", "open failed", "timed out"]
+                .into_iter()
+                .find_map(line_with);
+            match cause {
+                // This is what ssh calls a peer that it reaches through a pipe.
+                None if stderr.contains("UNKNOWN port 65535") => {
+                    let mut lines = stderr
+                        .lines()
+                        .filter(|line| !line.contains("Connection closed"));
+                    Self::ProxyFailed(last_line(lines.next_back().unwrap_or_default()))
+                }
+                _ => Self::Unreachable(last_line(cause.unwrap_or(stderr))),
+            }
         }
     }
 
@@ -62,7 +84,10 @@ impl LoginError {
     pub fn explain(self, at: &Destination) -> ShownError {
         let target = shell::join(at.arguments().iter().map(String::as_str));
         let kind = match self {
-            Self::Unreachable(_) | Self::HelperFailed(_) => Kind::Unknown,
+            Self::Unreachable(_)
+            | Self::ProxyFailed(_)
+            | Self::SharedConnectionSilent
+            | Self::HelperFailed(_) => Kind::Unknown,
             _ => Kind::Usage,
         };
         let (message, hint) = match self {
@@ -82,7 +107,19 @@ impl LoginError {
                 format!("cannot log in to {at}: {why}"),
                 format!("check the user name in `--ssh USER@HOST` and your key:\n  ssh -v {target}"),
             ),
-            Self::Unreachable(why) => (
+            Self::NeedsPrompt => (
+                format!("the jump host for {at} needs a password or another answer, and this command cannot ask for it"),
+                format!("run the command for one cluster in a terminal, or set `ControlMaster` and `ControlPersist` for the jump host and log in first:\n  ssh {target}"),
+            ),
+            Self::RemoteCommand => (
+                format!("cannot override the `RemoteCommand` for {at}"),
+                format!("remove it from your ssh configuration for this host. To see the settings, run:\n  ssh -G {target}"),
+            ),
+            Self::SharedConnectionSilent => (
+                format!("the shared ssh connection to {at} does not respond"),
+                format!("close it and try again:\n  ssh -O exit {target}"),
+            ),
+            Self::Unreachable(why) | Self::ProxyFailed(why) => (
                 format!("{at} is unreachable: {why}"),
                 format!("check the connection, and raise `--dial-timeout` if it is slow:\n  ssh {target}"),
             ),
@@ -99,12 +136,12 @@ impl LoginError {
                 format!("log in as root or as a user who may run `sudo sh`. To list your rights, run:\n  ssh -t {target} sudo -l"),
             ),
             Self::SudoNeedsTty => (
-                format!("sudo on {at} is configured with `requiretty`"),
-                "log in as root, or add `Defaults:USER !requiretty` to the node's sudoers file".to_owned(),
+                format!("sudo on {at} is configured with `requiretty`, and `script` could not give it a terminal"),
+                "install `script` from util-linux on the node, log in as root, or add `Defaults:USER !requiretty` to the node's sudoers file".to_owned(),
             ),
             Self::NoHelper(why) => (
                 format!("cannot work on {at}: {why}"),
-                "reinstall the plugin after adding the node's architecture to your Rust toolchain:\n  \
+                "reinstall the plugin with `cargo xtask install`, or add the Linux targets and build it again:\n  \
                  rustup target add aarch64-unknown-linux-musl x86_64-unknown-linux-musl".to_owned(),
             ),
             Self::HelperFailed(why) => (

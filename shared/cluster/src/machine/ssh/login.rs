@@ -9,12 +9,14 @@ use cli::system::may_prompt;
 use console::Term;
 use node_helper::{HelperSource, frames};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
 use super::destination::Destination;
 use super::error::{LoginError, last_line};
+use super::job::Job;
+use super::options::SshOptions;
 use crate::machine::agent::Agent;
 use crate::machine::interface::Machine;
 use crate::machine::remote::RemoteMachine;
@@ -22,15 +24,25 @@ use crate::machine::remote::RemoteMachine;
 // The scripts assemble these markers from parts, because sudo repeats a command that it refuses.
 const LOGGED_IN: &str = "kubectl-etcd:login\n";
 const PASSWORD_PROMPT: &str = "kubectl-etcd:password:";
+const HAS_TERMINAL: &str = "kubectl-etcd:terminal\n";
 const IS_ROOT: &str = "kubectl-etcd:root=";
 
 /// Runs the script in `$0` as root, with the sudo option in `$1`. With `-n`, only `sudo -v` can tell
-/// a user who needs a password from one who has no rights.
+/// a user who needs a password from one who has no rights. If sudo requires a terminal, `script`
+/// provides one and runs `$2`.
 ///
-/// Both scripts are one line without `'`, `\` or `!`, so that fish and csh pass them on unchanged.
+/// All scripts are one line without `'`, `\` or `!`, so that fish and csh pass them on unchanged.
 const BECOME_ROOT: &str = "m=kubectl-etcd; exec 2>&1; echo $m:login; export LC_ALL=C; \
     [ \"$(id -u)\" = 0 ] && exec sh -c \"$0\"; \
-    sudo $1 -p $m:password: sh -c \"$0\" || [ $1 = -S ] || sudo -n -v";
+    sudo $1 -p $m:password: sh -c \"$0\" && exit; v=$(sudo -n -v 2>&1); \
+    case $v in *\"must have a tty\"*) \
+    m=$m h=$0 o=$1 SHELL=/bin/sh script -qc \"$2\" /dev/null 3<&0 4>&1 </dev/null >/dev/null;; \
+    *) [ $1 = -S ] || echo \"$v\";; esac";
+
+/// The terminal is only sudo's controlling terminal. The helper's stream stays on ssh's pipes, where
+/// no line discipline can change it.
+const SUDO_WITH_TERMINAL: &str = "exec <&3 >&4 2>&4 3<&- 4>&-; echo $m:terminal; \
+    sudo $o -p $m:password: sh -c \"$h\" || [ $o = -S ] || sudo -n -v";
 
 /// Receives the helper and runs it. Root creates its file where no other user can replace it, and
 /// unlinks it before the first byte is written, so nothing is left however the session ends.
@@ -58,29 +70,56 @@ pub(crate) async fn log_in(
     helper: &HelperSource,
     connect_timeout: Duration,
 ) -> Result<Arc<dyn Machine>, ShownError> {
-    // Nodes are tried in parallel without prompts. Those that need a passphrase then take turns.
-    let mut result = attempt(destination, helper, connect_timeout, false).await;
-    if matches!(result, Err(LoginError::Denied(_))) && may_prompt() {
-        result = attempt(destination, helper, connect_timeout, true).await;
+    // Nodes are tried in parallel without prompts. Those that need an answer then take turns.
+    let mut options = SshOptions::new(connect_timeout);
+    loop {
+        match attempt(destination, helper, options).await {
+            Ok(machine) => return Ok(Arc::new(machine)),
+            Err(error) => match options.after(&error, may_prompt()) {
+                Some(next) => options = next,
+                None => return Err(error.explain(destination)),
+            },
+        }
     }
-    Ok(Arc::new(
-        result.map_err(|error| error.explain(destination))?,
-    ))
 }
 
 async fn attempt(
     destination: &Destination,
     helper: &HelperSource,
-    connect_timeout: Duration,
-    is_interactive: bool,
+    options: SshOptions,
 ) -> Result<RemoteMachine, LoginError> {
-    let terminal = match is_interactive {
-        true => Some(TERMINAL.lock().await),
-        false => None,
+    let (ssh, mut shell) = connect(destination, options).await?;
+    shell.become_root(destination).await?;
+    shell.start_agent(helper).await?;
+    let agent = Agent::new(shell.stdout, shell.stdin);
+    Ok(RemoteMachine::new(
+        destination.to_string(),
+        agent,
+        Some(ssh),
+    ))
+}
+
+/// Starts ssh and waits until our script runs on the node.
+async fn connect(
+    destination: &Destination,
+    options: SshOptions,
+) -> Result<(Child, RemoteShell), LoginError> {
+    let sudo_option = if may_prompt() { "-S" } else { "-n" };
+    let scripts = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
+    let mut command = options.command(destination);
+    command
+        .arg(base::shell::join(
+            ["exec", "sh", "-c"].into_iter().chain(scripts),
+        ))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    let (_turn, started) = match options.is_interactive {
+        true => (Some(TERMINAL.lock().await), Job::with_prompts(command)),
+        false => (None, Job::without_prompts(command)),
     };
-    let mut ssh = ssh_command(destination, connect_timeout, is_interactive)
-        .spawn()
-        .map_err(|error| LoginError::NoSshClient(error.to_string()))?;
+    let (mut ssh, job) = started.map_err(|error| LoginError::NoSshClient(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) =
         (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take())
     else {
@@ -90,60 +129,50 @@ async fn attempt(
     let mut shell = RemoteShell {
         stdin,
         stdout: BufReader::with_capacity(frames::MAX_PAYLOAD, stdout),
-        timeout: connect_timeout + STAGE_TIMEOUT,
+        timeout: options.connect_timeout + STAGE_TIMEOUT,
     };
-    if let Err(stdout) = shell.read_until(&[LOGGED_IN]).await? {
-        // A ControlPersist master can keep stderr open after ssh has exited.
-        let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
-        // Cloud images answer a login as root with the right user name, on stdout.
-        return Err(match stdout.trim() {
-            "" => LoginError::from_ssh(&stderr.borrow()),
-            text => LoginError::Denied(last_line(text)),
-        });
-    }
-    drop(terminal);
-    shell.become_root(destination).await?;
-    shell.start_agent(helper).await?;
-    Ok(RemoteMachine {
-        name: destination.to_string(),
-        agent: Agent::new(shell.stdout, shell.stdin),
-        _ssh: Some(ssh),
-    })
+    let login = tokio::select! {
+        login = shell.read_until(&[LOGGED_IN]) => login,
+        () = shared_connection_timeout(destination, options) => {
+            Err(LoginError::SharedConnectionSilent)
+        }
+    };
+    let error = match login {
+        Ok(Ok(_)) => return Ok((ssh, shell)),
+        Ok(Err(stdout)) => {
+            // A ControlPersist master can keep stderr open after ssh has exited.
+            let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
+            // Cloud images answer a login as root with the right user name, on stdout.
+            match stdout.trim() {
+                "" => LoginError::from_ssh(&stderr.borrow()),
+                text => LoginError::Denied(last_line(text)),
+            }
+        }
+        Err(error) => error,
+    };
+    job.abort(ssh).await;
+    Err(error)
 }
 
-fn ssh_command(
-    destination: &Destination,
-    connect_timeout: Duration,
-    is_interactive: bool,
-) -> Command {
-    // After Ctrl-C a replacement still needs the connection to finish its current step.
-    let mut command = Command::new(if cfg!(unix) { "/bin/sh" } else { "ssh" });
-    if cfg!(unix) {
-        command.args(["-c", "trap '' INT; exec ssh \"$@\"", "sh"]);
+/// Completes after the connect timeout if the login uses a connection that the user has open. ssh
+/// applies neither that timeout nor our keepalives to it, and it can be dead after a network change.
+async fn shared_connection_timeout(destination: &Destination, options: SshOptions) {
+    if options.may_share {
+        // An ssh that connects by itself reports its own timeout first.
+        tokio::time::sleep(options.connect_timeout + Duration::from_secs(1)).await;
+        let check = Command::new("ssh")
+            .args(["-O", "check"])
+            .args(destination.arguments())
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .kill_on_drop(true)
+            .status();
+        if check.await.is_ok_and(|status| status.success()) {
+            return;
+        }
     }
-    let sudo_option = if may_prompt() { "-S" } else { "-n" };
-    command
-        .args(["-T", "-x", "-oClearAllForwardings=yes"])
-        .args(["-oServerAliveInterval=10", "-oServerAliveCountMax=3"])
-        .arg(format!(
-            "-oConnectTimeout={}",
-            connect_timeout.as_secs().max(1)
-        ))
-        .args((!is_interactive).then_some("-oBatchMode=yes"))
-        .args(destination.arguments())
-        .arg(base::shell::join([
-            "exec",
-            "sh",
-            "-c",
-            BECOME_ROOT,
-            START_HELPER,
-            sudo_option,
-        ]))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true);
-    command
+    std::future::pending().await
 }
 
 /// Reads ssh's stderr for as long as it is open, so that ssh never blocks on it.
@@ -171,8 +200,13 @@ impl RemoteShell {
     async fn become_root(&mut self, destination: &Destination) -> Result<(), LoginError> {
         let mut has_answered = false;
         loop {
-            match self.read_until(&[IS_ROOT, PASSWORD_PROMPT]).await? {
+            match self
+                .read_until(&[IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL])
+                .await?
+            {
                 Ok(text) if text.ends_with(IS_ROOT) => return Ok(()),
+                // sudo starts again, so its earlier complaint no longer applies.
+                Ok(text) if text.ends_with(HAS_TERMINAL) => {}
                 // Further attempts on several nodes could lock the account.
                 Ok(_) if has_answered => {
                     *TERMINAL.lock().await = None;

@@ -4,7 +4,10 @@
 
 mod destination;
 mod error;
+#[cfg_attr(not(unix), path = "job_elsewhere.rs")]
+mod job;
 mod login;
+mod options;
 
 pub(crate) use destination::Destination;
 pub(crate) use login::log_in;

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The options of one login attempt, and how a failure changes them for the next.
+
+use std::time::Duration;
+
+use tokio::process::Command;
+
+use super::destination::Destination;
+use super::error::LoginError;
+
+/// ssh's connect timeout also runs while a jump host waits for the user's answer.
+const PROMPT_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SshOptions {
+    pub connect_timeout: Duration,
+    pub is_interactive: bool,
+    /// Whether a connection that the user has open (`ControlPath`) is used.
+    pub may_share: bool,
+    /// Only set when needed, because clients before OpenSSH 7.6 reject the option.
+    clears_remote_command: bool,
+}
+
+impl SshOptions {
+    pub fn new(connect_timeout: Duration) -> Self {
+        Self {
+            connect_timeout,
+            is_interactive: false,
+            may_share: true,
+            clears_remote_command: false,
+        }
+    }
+
+    /// The options with which another attempt could succeed. Each change is made at most once.
+    pub fn after(mut self, error: &LoginError, may_prompt: bool) -> Option<Self> {
+        match error {
+            LoginError::RemoteCommand if !self.clears_remote_command => {
+                self.clears_remote_command = true;
+            }
+            LoginError::SharedConnectionSilent if self.may_share => self.may_share = false,
+            LoginError::Denied(_) | LoginError::NeedsPrompt | LoginError::ProxyFailed(_)
+                if may_prompt && !self.is_interactive =>
+            {
+                self.is_interactive = true;
+                self.may_share = false;
+                self.connect_timeout += PROMPT_TIMEOUT;
+            }
+            _ => return None,
+        }
+        Some(self)
+    }
+
+    /// The ssh command, up to and including the destination.
+    pub fn command(&self, destination: &Destination) -> Command {
+        let mut command = Command::new("ssh");
+        command
+            .args(["-T", "-x", "-oClearAllForwardings=yes"])
+            .args(["-oServerAliveInterval=10", "-oServerAliveCountMax=3"])
+            // This client is killed at the end, so other sessions must not depend on it.
+            // `ControlPersist` would also discard what a jump host's client prints.
+            .args(["-oControlMaster=no", "-oControlPersist=no"])
+            // `LogLevel QUIET` would hide why a login failed.
+            .arg("-oLogLevel=ERROR")
+            .arg(format!(
+                "-oConnectTimeout={}",
+                self.connect_timeout.as_secs().max(1)
+            ))
+            .args((!self.is_interactive).then_some("-oBatchMode=yes"))
+            .args((!self.may_share).then_some("-oControlPath=none"))
+            .args(self.clears_remote_command.then_some("-oRemoteCommand=none"))
+            .args(destination.arguments());
+        command
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failure_that_an_answer_could_fix_leads_to_a_prompt() {
+        let closed = "Connection closed by UNKNOWN port 65535";
+        for (stderr, prompts) in [
+            ("me@n1: Permission denied (publickey).", true),
+            ("kubectl-etcd:prompt", true),
+            ("proxy: cannot open /dev/tty", true),
+            (
+                "ssh: connect to host gate port 22: Connection refused",
+                false,
+            ),
+            (
+                "channel 0: open failed: connect failed: No route to host",
+                false,
+            ),
+            ("Connection timed out during banner exchange", false),
+            ("Host key verification failed.", false),
+        ] {
+            let error = LoginError::from_ssh(&format!("{stderr}\n{closed}\n"));
+            let first = SshOptions::new(Duration::from_secs(6));
+            assert_eq!(first.after(&error, false), None, "{stderr}");
+            let second = first.after(&error, true);
+            assert_eq!(
+                second.is_some_and(|o| o.is_interactive),
+                prompts,
+                "{stderr}"
+            );
+            assert_eq!(second.and_then(|o| o.after(&error, true)), None, "{stderr}");
+        }
+    }
+}
