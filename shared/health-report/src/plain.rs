@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use cli::invocation::in_own_words;
 use diagnosis::model::{Assessment, Finding};
 
-use super::text::{notes, reached};
+use super::text::{notes, reached, skipped};
 use super::{ReportOptions, columns};
 
 /// The report for a screen reader (`--plain`): one sentence a fact, each understood without the
@@ -22,6 +22,9 @@ pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
         let _ = writeln!(out, "{}", reached(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
+        }
+        for sentence in skipped(assessment) {
+            let _ = writeln!(out, "{sentence}");
         }
     }
     let names = columns::NARROW

@@ -34,10 +34,16 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         out.push_str(&title(index + 1, finding, room));
         out.push_str(&body(finding, options));
     }
+    let skipped: Vec<_> = skipped(assessment).filter(|_| headers).collect();
+    if !skipped.is_empty() || !assessment.findings.is_empty() {
+        out.push('\n');
+    }
+    for sentence in &skipped {
+        dim(&mut out, sentence, room);
+    }
     let Some(top) = assessment.findings.first() else {
         return out;
     };
-    out.push('\n');
     if !minor.is_empty() {
         let ids: BTreeSet<_> = minor.iter().map(|finding| finding.id.as_str()).collect();
         dim(
@@ -153,6 +159,18 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
         ListSource::None => Some("no member list is available".to_owned()),
     };
     list.into_iter().chain(seen.access.notes.iter().cloned())
+}
+
+/// One sentence for each group of checks that could not run.
+pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> + '_ {
+    assessment.skipped_checks.iter().map(|skipped| {
+        let members = match skipped.members.len() == assessment.members.len() {
+            true => "any member".to_owned(),
+            false => skipped.members.join(", "),
+        };
+        let (checks, reason) = (skipped.checks.join(", "), one_line(&skipped.reason));
+        format!("Not checked on {members}: {checks} ({reason}).")
+    })
 }
 
 /// Secondary text; what does not fit goes on under it, indented.

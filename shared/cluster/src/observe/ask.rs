@@ -180,17 +180,30 @@ impl Asker {
             });
             answers
         };
-        let (grpc, pages, readyz) = tokio::join!(
-            grpc,
-            self.pages(&endpoint),
-            self.page(&endpoint, "/readyz?verbose"),
-        );
-        let Pages {
-            client_tls,
-            metrics,
-            health,
-        } = pages;
-        let (http_health, clock_offset_seconds) = match health {
+        let (grpc, http) = tokio::join!(grpc, self.http(&endpoint));
+        let mut asked = Asked {
+            endpoint,
+            status: grpc.status,
+            linearizable_read: grpc.linearizable_read,
+            serializable_read: grpc.serializable_read,
+            member_list: grpc.member_list,
+            alarms: grpc.alarms,
+            http_health: http.health,
+            http_readyz: http.readyz,
+            metrics: http.metrics,
+            client_tls: http.tls,
+            clock_offset_seconds: http.clock_offset_seconds,
+            client: grpc.client,
+        };
+        self.name_what_answers(&mut asked).await;
+        asked
+    }
+
+    /// Reads `/metrics`, `/health` and `/readyz`.
+    pub(super) async fn http(&self, endpoint: &Endpoint) -> HttpAnswers {
+        let (pages, readyz) =
+            tokio::join!(self.pages(endpoint), self.page(endpoint, "/readyz?verbose"));
+        let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
                 let facts = health_page::health(format!("{endpoint}/health"), &page);
@@ -198,7 +211,7 @@ impl Asker {
             }
             Err(error) => (failed(&error), None),
         };
-        let http_readyz = match readyz {
+        let readyz = match readyz {
             // 404: before 3.4.29 and 3.5.11 there is none.
             Ok((page, _)) if page.status == 404 => Probe::Skipped {
                 reason: "this version has no /readyz".to_owned(),
@@ -209,22 +222,13 @@ impl Asker {
             }
             Err(error) => failed(&error),
         };
-        let mut asked = Asked {
-            endpoint,
-            status: grpc.status,
-            linearizable_read: grpc.linearizable_read,
-            serializable_read: grpc.serializable_read,
-            member_list: grpc.member_list,
-            alarms: grpc.alarms,
-            http_health,
-            http_readyz,
-            metrics,
-            client_tls,
+        HttpAnswers {
+            health,
+            readyz,
+            metrics: pages.metrics,
+            tls: pages.client_tls,
             clock_offset_seconds,
-            client: grpc.client,
-        };
-        self.name_what_answers(&mut asked).await;
-        asked
+        }
     }
 
     /// HashKV of one that has answered, at `revision`.
@@ -544,6 +548,15 @@ fn by_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> Asked {
         clock_offset_seconds: None,
         client: None,
     }
+}
+
+/// The answers of a member's HTTP endpoints.
+pub(super) struct HttpAnswers {
+    pub health: Probe<HttpHealth>,
+    pub readyz: Probe<HttpHealth>,
+    pub metrics: Probe<Metrics>,
+    pub tls: Probe<TlsObservation>,
+    pub clock_offset_seconds: Option<f64>,
 }
 
 /// What one connection for pages told.

@@ -9,6 +9,7 @@ use diagnosis::model::{
     ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
     Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
 };
+use futures_util::future::join_all;
 use jiff::Timestamp;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
@@ -16,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, own_endpoints};
+use super::http_listener::HttpListeners;
 use super::owners::peer_endpoints;
 use super::second_look::{self, Doubt};
 use super::{Asked, Asker, Reached, SampleCache, named, neighbours, reference_list};
@@ -141,6 +143,14 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             report.distribution,
         ));
     }
+    let from_api = || gathering.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+    let listeners = HttpListeners {
+        asker: &gathering.asker,
+        nodes: &settings.nodes,
+        via: report.via,
+        distribution: report.distribution.or_else(from_api),
+    };
+    join_all(members.iter_mut().map(|member| listeners.complete(member))).await;
     for member in &mut members {
         let hash = hashes
             .iter()

@@ -40,5 +40,5 @@ pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
 pub use tls::{CertificateFacts, TlsObservation};
-pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, Verdict};
+pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, SkippedChecks, Verdict};
 pub use version::Version;

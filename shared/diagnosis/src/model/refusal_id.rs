@@ -267,7 +267,7 @@ refusals! {
         "the member's systemd unit has a setting that cannot be interpreted with certainty",
         "The wrong data could be moved, or the new member could start with settings that create another cluster.";
     JoinServer "join-server":
-        "an RKE2 or k3s server cannot be pointed at a healthy peer, or has no token",
+        "an RKE2 or k3s server cannot be pointed at a healthy peer, has no token, or differs from that peer in a setting that must be equal",
         "Without its data, the server would fail to join or would create a new, empty cluster.";
     MemberRunning "member-running":
         "the member to remove is running, and its node is unreachable",

@@ -52,6 +52,16 @@ pub struct QuorumFacts {
     pub tolerance: i64,
 }
 
+/// Checks that could not run on members that answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SkippedChecks {
+    /// What was not checked, such as `disk`.
+    pub checks: Vec<String>,
+    /// The members' labels.
+    pub members: Vec<String>,
+    pub reason: String,
+}
+
 /// The conclusion: what `-o json` prints.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Assessment {
@@ -69,6 +79,9 @@ pub struct Assessment {
     pub members: Vec<MemberAssessment>,
     /// Findings, worst first.
     pub findings: Vec<Finding>,
+    /// Where the absence of a finding says nothing.
+    #[serde(default)]
+    pub skipped_checks: Vec<SkippedChecks>,
     /// What they were concluded from.
     pub observation: Observation,
 }

@@ -6,6 +6,7 @@ use crate::model::{
 };
 
 use super::explain::explain;
+use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health};
 
@@ -19,6 +20,7 @@ pub fn assess(observation: Observation) -> Assessment {
     let findings = explain(&view, findings);
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
+    let skipped_checks = skipped_checks(&view);
     let quorum = view.quorum;
     let members: Vec<_> = observation
         .members
@@ -42,6 +44,7 @@ pub fn assess(observation: Observation) -> Assessment {
             .collect(),
         members,
         findings,
+        skipped_checks,
         observation,
     }
 }

@@ -9,6 +9,7 @@ mod explain;
 mod family;
 mod histogram;
 mod rule;
+mod skipped;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -15,6 +15,7 @@ pub(crate) const FAMILY: Family = Family {
 /// etcd's quota where none is set (server/storage/quota.go, DefaultQuotaBytes).
 const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
 const NEAR_QUOTA: f64 = 0.80;
+const DEFAULT_SOURCE: &str = "etcd's default";
 const MIB: f64 = 1024.0 * 1024.0;
 
 pub(crate) const QUOTA: Rule = Rule {
@@ -22,7 +23,8 @@ pub(crate) const QUOTA: Rule = Rule {
     title: "the database is close to its quota",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "the database has reached 80 % (warning) or 95 % (critical) of its quota",
+    condition: "the database has reached 80 % (warning) or 95 % (critical) of its quota; if the \
+                quota cannot be read, it is between 80 % and 100 % of etcd's default (warning)",
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
     meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
     remedy: "If much of it is free, defragment one member at a time, the leader last. Otherwise \
@@ -54,19 +56,21 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
     let (quota, whose) = quota_bytes(member, status)?;
     let share = share(status.db_size_bytes, quota)?;
+    let is_guessed = is_quota_guessed(member);
     let severity = match share {
-        s if s >= 0.95 => Severity::Critical,
+        // A larger database shows that the guess is wrong. At a real quota, etcd raises an alarm.
+        s if s > 1.0 && is_guessed => return None,
+        s if s >= 0.95 && !is_guessed => Severity::Critical,
         s if s >= NEAR_QUOTA => Severity::Warning,
         _ => return None,
     };
+    let limit = match is_guessed {
+        true => "etcd's default quota; its actual quota could not be read and may be larger",
+        false => "its quota",
+    };
+    let cause = format!("its database has reached {:.0} % of {limit}", share * 100.0);
     let finding = QUOTA
-        .finding(
-            member.subject(),
-            format!(
-                "its database has reached {:.0} % of its quota",
-                share * 100.0
-            ),
-        )
+        .finding(member.subject(), cause)
         .rated(severity)
         .shown_by(
             format!("status of {}", member.label()),
@@ -99,6 +103,20 @@ pub(crate) fn may_shrink(status: &Status) -> bool {
     in_use.is_none_or(|share| share < 0.9)
 }
 
+/// Whether the default quota is assumed although the member's settings were not seen.
+pub(crate) fn is_quota_guessed(member: &MemberView<'_>) -> bool {
+    let config = member.seen.process.as_ref().map(|process| &process.config);
+    // `config-file` is still a flag if that file was not read.
+    let has_settings =
+        config.is_some_and(|c| !c.flags.is_empty() && c.get("config-file").is_none());
+    let quota = member
+        .seen
+        .status
+        .value()
+        .and_then(|status| quota_bytes(member, status));
+    !has_settings && quota.is_some_and(|(_, source)| source == DEFAULT_SOURCE)
+}
+
 /// The quota and its source. `None` if a negative value disables it.
 pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
     let (metrics, process) = (member.seen.metrics.value(), member.seen.process.as_ref());
@@ -108,7 +126,7 @@ pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i
         (status.db_size_quota_bytes, "from its status"),
         (metric.map_or(0, |bytes| *bytes as i64), "from its metrics"),
         (flag.unwrap_or(0), "from its flags"),
-        (DEFAULT_QUOTA_BYTES, "etcd's default"),
+        (DEFAULT_QUOTA_BYTES, DEFAULT_SOURCE),
     ];
     let quota = sources.into_iter().find(|(bytes, _)| *bytes != 0);
     quota.filter(|(bytes, _)| *bytes > 0)

@@ -289,6 +289,31 @@ fn the_quota_in_steps() {
 }
 
 #[test]
+fn a_guessed_quota_is_never_critical() {
+    let unread_file = crate::model::EtcdConfig::from_command(["--config-file=/etcd/config"], []);
+    for config in [None, Some(unread_file)] {
+        for (mib, expected) in [(2040, vec![Severity::Warning]), (3072, vec![])] {
+            let mut observation = cluster(3);
+            set_size(&mut observation, 2, mib, mib, 0);
+            let member = at(&mut observation, 2);
+            member.metrics = Probe::NotTried;
+            match (&mut member.process, config.clone()) {
+                (Some(process), Some(config)) => process.config = config,
+                (process, _) => *process = None,
+            }
+            let assessment = assess(observation);
+            let severities = assessment.findings.iter().map(|finding| finding.severity);
+            assert_eq!(Vec::from_iter(severities), expected, "{mib} MiB");
+            assert!(
+                assessment.skipped_checks[0]
+                    .checks
+                    .contains(&"quota".to_owned())
+            );
+        }
+    }
+}
+
+#[test]
 fn the_quota_of_the_flags_counts_where_nothing_else_tells() {
     let mut observation = cluster(3);
     set_size(&mut observation, 2, 1950, 1950, 0);

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads `/metrics`, `/health` and `/readyz` from a member whose client port serves only gRPC.
+//!
+//! That is the effect of `--listen-client-http-urls`. RKE2 and k3s always set it, and bind both it and
+//! the metrics listener to the loopback address (k3s, pkg/etcd/etcd.go).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use diagnosis::model::{Distribution, MemberObservation, Probe, ProbeErrorKind, Via};
+
+use super::Asker;
+use crate::access::DiscoveredNodes;
+use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
+use crate::machine::{Machine, Socket};
+
+const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
+const ONLY_LOOPBACK: &str =
+    "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
+
+pub(super) struct HttpListeners<'a> {
+    pub asker: &'a Asker,
+    pub nodes: &'a DiscoveredNodes,
+    pub via: Via,
+    pub distribution: Option<Distribution>,
+}
+
+impl HttpListeners<'_> {
+    /// Replaces the member's failed HTTP probes with the answers of another of its listeners.
+    pub async fn complete(&self, member: &mut MemberObservation) {
+        // A member that is only slow would be as slow on another port.
+        let error = member.metrics.error().map(|error| error.kind);
+        if !member.answered() || error.is_none_or(|kind| kind == ProbeErrorKind::NoAnswer) {
+            return;
+        }
+        let listeners = self.listeners(member);
+        let routes = listeners
+            .iter()
+            .filter_map(|listener| self.route(member, listener));
+        let routes: Vec<_> = routes.collect();
+        if routes.is_empty() && !listeners.is_empty() {
+            let reason = || ONLY_LOOPBACK.to_owned();
+            member.metrics = Probe::Skipped { reason: reason() };
+            member.http_health = Probe::Skipped { reason: reason() };
+            member.http_readyz = Probe::Skipped { reason: reason() };
+        }
+        let own_series = member
+            .id()
+            .map(|id| format!("etcd_server_id{{server_id=\"{id}\"}}"));
+        for (asker, endpoint) in routes {
+            let http = asker.http(&endpoint).await;
+            // Another etcd can have that port, for example if the member has its own network.
+            let series = http.metrics.value().map(|metrics| &metrics.now.values);
+            if series
+                .zip(own_series.as_ref())
+                .is_some_and(|(all, own)| all.contains_key(own))
+            {
+                member.metrics = http.metrics;
+                member.http_health = http.health;
+                member.http_readyz = http.readyz;
+                member.clock_offset_seconds = http.clock_offset_seconds;
+                return;
+            }
+        }
+    }
+
+    fn listeners(&self, member: &MemberObservation) -> Vec<Endpoint> {
+        let configs = member.process.iter().map(|process| &process.config);
+        let mut urls: Vec<String> = configs
+            .flat_map(|config| {
+                ["listen-metrics-urls", "listen-client-http-urls"].map(|flag| config.urls(flag))
+            })
+            .flatten()
+            .collect();
+        // The Kubernetes API does not show the configuration file of RKE2 or k3s.
+        if urls.is_empty() && self.distribution.is_some_and(Distribution::joins_itself) {
+            urls.push(RANCHER_METRICS_URL.to_owned());
+        }
+        urls.iter()
+            .filter_map(|url| Endpoint::parse(url, false).ok())
+            .collect()
+    }
+
+    /// How to reach a listener, if this access method can.
+    fn route(&self, member: &MemberObservation, listener: &Endpoint) -> Option<(Asker, Endpoint)> {
+        let address = listener.host.parse::<IpAddr>().ok();
+        let is_loopback = listener.host == "localhost" || address.is_some_and(|a| a.is_loopback());
+        let mut asker = self.asker.clone();
+        // A port-forward ends at the loopback address of the pod that has the member's address.
+        if !is_loopback || matches!(self.via, Via::ApiPortforward | Via::ApiHelper) {
+            let host = Endpoint::parse(member.endpoint.as_deref()?, true)
+                .ok()?
+                .host;
+            return Some((
+                asker,
+                Endpoint {
+                    host,
+                    ..listener.clone()
+                },
+            ));
+        }
+        let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
+        asker.dialer = asker.dialer.over(Arc::new(FromNode(machine)));
+        Some((asker, listener.clone()))
+    }
+}
+
+/// Opens every connection from one node.
+struct FromNode(Arc<dyn Machine>);
+
+#[async_trait]
+impl StreamFactory for FromNode {
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let stream = self
+            .0
+            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+            .await;
+        stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
+    }
+
+    fn overhead(&self) -> Duration {
+        Duration::from_millis(500)
+    }
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Lists the checks whose input is missing, so that a report without findings claims no more than
+//! was seen. A member that did not answer has a finding instead.
+
+use super::family::space::is_quota_guessed;
+use super::{ClusterView, MemberView};
+use crate::model::{Probe, SkippedChecks};
+
+/// One entry for each reason and set of checks.
+pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
+    let mut all: Vec<SkippedChecks> = Vec::new();
+    for (_, member) in view.listed().filter(|(_, member)| member.seen.answered()) {
+        for one in of_member(member) {
+            let is_same = |other: &&mut SkippedChecks| {
+                other.checks == one.checks && other.reason == one.reason
+            };
+            match all.iter_mut().find(is_same) {
+                Some(entry) => entry.members.extend(one.members),
+                None => all.push(one),
+            }
+        }
+    }
+    all
+}
+
+fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
+    let seen = member.seen;
+    let has_tls = member.endpoint().starts_with("https:");
+    let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);
+    let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
+    let (no_metrics, no_health) = (
+        missing(&seen.metrics, "/metrics"),
+        missing(&seen.http_health, "/health"),
+    );
+    // One cause usually affects every HTTP endpoint.
+    let no_health = no_health.map(|own| no_metrics.clone().unwrap_or(own));
+    let no_process = seen.process.is_none();
+    let no_process =
+        no_process.then(|| "etcd's process is not visible without access to its node".to_owned());
+    let log = seen.process.as_ref().map(|process| &process.log);
+    let no_log = log.filter(|log| **log != Probe::NotTried);
+    let no_log = no_log.and_then(|log| missing(log, "the log"));
+    let reasons = [
+        ("disk", no_metrics.clone()),
+        ("load", no_metrics.clone()),
+        ("quota", no_metrics.filter(|_| is_quota_guessed(member))),
+        ("health pages", no_health.clone()),
+        ("clock", no_health),
+        (
+            "server certificate",
+            missing(&seen.client_tls, "the certificate").filter(|_| has_tls),
+        ),
+        (
+            "peer certificate",
+            missing(&seen.peer_tls, "the peer port").filter(|_| has_peer_tls),
+        ),
+        ("process", no_process.clone()),
+        ("logs", no_process.or(no_log)),
+    ];
+    let mut entries: Vec<SkippedChecks> = Vec::new();
+    for (check, reason) in reasons {
+        let Some(reason) = reason else { continue };
+        match entries.iter_mut().find(|entry| entry.reason == reason) {
+            Some(entry) => entry.checks.push(check.to_owned()),
+            None => entries.push(SkippedChecks {
+                checks: vec![check.to_owned()],
+                members: vec![member.label().to_owned()],
+                reason,
+            }),
+        }
+    }
+    entries
+}
+
+/// Why a probe has no answer. An error's own message names the member's address, and would give
+/// every member an entry of its own. It is in the observation.
+fn missing<T>(probe: &Probe<T>, source: &str) -> Option<String> {
+    match probe {
+        Probe::Answered { .. } => None,
+        Probe::Skipped { reason } => Some(reason.clone()),
+        Probe::Failed { .. } => Some(format!("reading {source} failed; `-o json` has the error")),
+        Probe::NotTried => Some(format!("this access method does not reach {source}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::{Probe, ProbeErrorKind};
+    use crate::rules::assess;
+    use crate::testing::{at, cluster, silence};
+
+    #[test]
+    fn missing_input_is_listed_for_the_members_that_answered() {
+        let mut observation = cluster(5);
+        assert_eq!(assess(observation.clone()).skipped_checks, []);
+        for index in [1, 2] {
+            let member = at(&mut observation, index);
+            member.metrics = Probe::failed(ProbeErrorKind::Other, format!("closed by {index}"));
+            member.http_health = Probe::failed(ProbeErrorKind::Other, "closed");
+        }
+        at(&mut observation, 3).process = None;
+        silence(at(&mut observation, 4), ProbeErrorKind::Refused);
+        let skipped = assess(observation).skipped_checks.into_iter();
+        let skipped =
+            skipped.map(|one| format!("{}: {}", one.members.join(" "), one.checks.join(", ")));
+        assert_eq!(
+            Vec::from_iter(skipped),
+            [
+                "etcd-n1 etcd-n2: disk, load, health pages, clock",
+                "etcd-n3: process, logs"
+            ]
+        );
+    }
+}
