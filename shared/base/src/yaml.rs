@@ -9,3 +9,12 @@ use serde_json::Value;
 pub fn parse(text: &str) -> Result<Value, serde_saphyr::Error> {
     serde_saphyr::from_str(text)
 }
+
+/// Like [`parse`], but a key can be repeated and its last value is kept.
+#[inline(never)]
+pub fn parse_with_duplicates(text: &str) -> Result<Value, serde_saphyr::Error> {
+    let options = serde_saphyr::options! {
+        duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins,
+    };
+    serde_saphyr::from_str_with_options(text, options)
+}

@@ -5,6 +5,7 @@
 mod command;
 mod etcd_service;
 mod rancher;
+mod rancher_join;
 mod rancher_reset;
 mod syntax;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod unit;
 
 pub use etcd_service::EtcdService;
 pub use rancher::{RancherServer, Source};
+pub use rancher_join::Mismatch;
 pub use rancher_reset::ResetCommand;
 pub(crate) use syntax::environment_file;
 pub use unit::{GUARD_DROP_IN, Unit, UnitError};

@@ -2,12 +2,11 @@
 
 //! The settings of an RKE2 or k3s server. The two share the code that manages etcd.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
 
 use diagnosis::model::{Distribution, EtcdConfig};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::command::{Command, file_name};
 use super::rancher_reset::is_credential;
@@ -120,18 +119,16 @@ impl RancherServer {
             std::iter::once(main.clone()).chain(names.iter().map(|name| format!("{main}.d/{name}")))
         {
             let text = optional(&path, machine.read_text(&path).await)?;
-            // The parser's own message would quote the file, and with it the token.
-            let entries: Option<BTreeMap<String, Value>> =
-                base::yaml::parse(text.trim_start_matches('\u{feff}'))
-                    .ok()
-                    .and_then(|value| serde_json::from_value(value).ok())
-                    .ok_or_else(|| UnitError::new(&path, "is not a valid YAML mapping"))?;
-            for (key, value) in entries.unwrap_or_default() {
-                let value = match value {
+            for (key, value) in parse_settings(&path, &text)? {
+                let mut value = match value {
                     Value::String(text) => text,
                     Value::Null => String::new(),
                     other => other.to_string(),
                 };
+                // `key+` appends to the list from the earlier files.
+                if let Some(earlier) = key.strip_suffix('+').and_then(|key| server.in_files(key)) {
+                    value = format!("{earlier},{value}");
+                }
                 server.set(
                     key.trim_end_matches('+'),
                     &value,
@@ -175,6 +172,14 @@ impl RancherServer {
     pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &Source)> {
         let matching = self.settings.iter().filter(move |(name, ..)| name == key);
         matching.map(|(_, value, source)| (value.as_str(), source))
+    }
+
+    /// The last value that a configuration file gives.
+    pub(super) fn in_files(&self, key: &str) -> Option<&str> {
+        let mut settings = self.settings.iter();
+        let last =
+            settings.rfind(|(name, _, source)| name == key && matches!(source, Source::File(_)));
+        last.map(|(_, value, _)| value.as_str())
     }
 
     /// The value in effect, which can be empty, and its source.
@@ -278,6 +283,19 @@ impl RancherServer {
         }
         EtcdConfig::from_command(flags.iter().map(String::as_str), [])
     }
+}
+
+/// k3s accepts a key twice and uses the last value (pkg/configfilearg/parser.go).
+fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitError> {
+    // The parser's own message would quote the file, and with it the token.
+    let line = match base::yaml::parse_with_duplicates(text.trim_start_matches('\u{feff}')) {
+        Ok(Value::Object(entries)) => return Ok(entries),
+        Ok(Value::Null) => return Ok(Map::new()),
+        Ok(_) => None,
+        Err(error) => error.location().map(|at| format!(" (line {})", at.line())),
+    };
+    let problem = format!("is not a valid YAML mapping{}", line.unwrap_or_default());
+    Err(UnitError::new(path, problem))
 }
 
 fn optional<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {

@@ -114,7 +114,7 @@ async fn k3s_flags_override_files_and_files_override_variables() {
         ("env", "K3S_DATA_DIR=/env"),
         (
             "etc/rancher/k3s/config.yaml",
-            "\u{feff}data-dir: /main/\r\n",
+            "\u{feff}data-dir: /first\r\ndata-dir: /main/\r\n",
         ),
         (
             "etc/rancher/k3s/config.yaml.d/50.yaml",
@@ -153,7 +153,7 @@ async fn an_invalid_configuration_file_is_not_quoted() {
         .unwrap();
     assert_eq!(
         error.to_string(),
-        "/etc/rancher/rke2/config.yaml is not a valid YAML mapping"
+        "/etc/rancher/rke2/config.yaml is not a valid YAML mapping (line 1)"
     );
 }
 
@@ -172,4 +172,110 @@ async fn the_reset_command_has_the_settings_of_the_unit_without_credentials() {
          --data-dir=/data --secrets-encryption=true --etcd-arg=--quota-backend-bytes=1"
     );
     assert_eq!(reset.omitted, ["--etcd-s3-secret-key", "--etcd-s3-proxy"]);
+}
+
+#[tokio::test]
+async fn servers_are_compared_by_the_values_in_effect() {
+    use Distribution::{K3s, Rke2};
+    let load = async |distribution: Distribution, flags: &str, config: &str| {
+        let program = distribution.name().to_lowercase();
+        let command = format!("/bin/{program} server{flags}");
+        let path = format!("etc/rancher/{program}/config.yaml");
+        let (machine, unit, _root) = node(&command, &command, &[(&path, config)]);
+        let server = RancherServer::load(&machine, distribution, Some(&unit)).await;
+        server.unwrap()
+    };
+    let dual_stack = "cluster-cidr: 10.42.0.0/16,fd00::/56";
+    for (distribution, flags, own, peer, expected) in [
+        (
+            K3s,
+            "",
+            "flannel-backend: vxlan\ncluster-dns: 10.43.0.10",
+            "",
+            "",
+        ),
+        (
+            K3s,
+            "",
+            "disable: [servicelb]\nembedded-registry: false",
+            "",
+            "",
+        ),
+        (
+            K3s,
+            " --secrets-encryption",
+            "",
+            "secrets-encryption: yes",
+            "",
+        ),
+        (K3s, " --secrets-encryption", "", "", "secrets-encryption"),
+        (
+            Rke2,
+            "",
+            "secrets-encryption: true\ndisable-network-policy: true",
+            "",
+            "",
+        ),
+        (
+            Rke2,
+            "",
+            "cloud-provider-name: harvester",
+            "disable-cloud-controller: true",
+            "",
+        ),
+        (
+            Rke2,
+            "",
+            "egress-selector-mode: pod",
+            "",
+            "egress-selector-mode",
+        ),
+        (
+            K3s,
+            "",
+            "service-cidr: 10.96.0.0/12",
+            "",
+            "service-cidr cluster-dns",
+        ),
+        (
+            K3s,
+            "",
+            "cluster-cidr: [10.42.0.1/16, 'FD00:0::/56']",
+            dual_stack,
+            "",
+        ),
+        (
+            K3s,
+            " --cluster-cidr=fd00::/56",
+            "cluster-cidr: 10.42.0.0/16",
+            dual_stack,
+            "",
+        ),
+        (
+            K3s,
+            "",
+            "cluster-cidr: 10.42.0.0/16\ncluster-cidr+: fd00::/56",
+            dual_stack,
+            "",
+        ),
+        (
+            K3s,
+            "",
+            "cluster-cidr: fd00::/56,10.42.0.0/16",
+            dual_stack,
+            "cluster-cidr",
+        ),
+        (
+            K3s,
+            "",
+            "cluster-cidr: 10.0.0.0/999",
+            "cluster-cidr: x/y",
+            "cluster-cidr",
+        ),
+    ] {
+        let server = load(distribution, flags, own).await;
+        let mismatches = server.mismatches(&load(distribution, "", peer).await);
+        let names: Vec<_> = mismatches.iter().map(|one| one.setting).collect();
+        assert_eq!(names.join(" "), expected, "{flags} {own}");
+    }
 }

@@ -144,6 +144,11 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 }
             }
             Outcome::Entry(stat) => {
+                let is_mount = stat.kind == Kind::Folder
+                    && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
+                if is_mount && hides_data(&stat.path, places) {
+                    seen.obstacles.push(mount_in_data(place, &stat.path));
+                }
                 let name = stat.path.rsplit('/').next().unwrap_or_default();
                 let parent = stat
                     .path
@@ -216,15 +221,30 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 seen.obstacles
                     .push(failure(place, "probe", path, "write", 28));
             }
-            Outcome::Tree {
-                path,
-                other_file_systems: 1..,
-                ..
-            } if *path == places.data_dir => seen.obstacles.push(mount_inside(place, path)),
             _ => {}
         }
     }
     seen
+}
+
+/// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
+/// the helper's walk does not enter. Any other, such as one for snapshots, is left alone.
+fn hides_data(mount: &str, places: &Places) -> bool {
+    let is_inside = |path: &str, directory: &str| path.starts_with(&format!("{directory}/"));
+    let mut renamed = places.to_set_aside().into_iter();
+    is_inside(mount, &places.data_dir)
+        && renamed.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
+}
+
+fn mount_in_data(place: &str, mount: &str) -> Obstacle {
+    Obstacle {
+        refusal: RefusalId::DataMountPoint,
+        sentence: format!(
+            "{place}: a part of its data is on another file system, mounted at \"{mount}\""
+        ),
+        remedy: "while etcd is stopped, unmount it and copy its content into that directory"
+            .to_owned(),
+    }
 }
 
 /// A file system mounted inside would stay where it is when the folder around it is renamed, and
@@ -307,6 +327,21 @@ fn stat_obstacle(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_mount_that_holds_a_part_of_the_data_is_an_obstacle() {
+        let flags = ["--data-dir=/d", "--wal-dir=/d/disk/wal"];
+        let places = Places::of(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
+        for (mount, obstacles) in [("/d/snapshots", 0), ("/d/member/snap", 1), ("/d/disk", 1)] {
+            let lines = node_helper::parse(&format!(
+                "{}\n{}\n",
+                serde_json::json!({"did": "stat", "ok": true, "path": "/d", "kind": "folder", "device": 1}),
+                serde_json::json!({"did": "entry", "path": mount, "kind": "folder", "device": 2}),
+            ));
+            let seen = interpret(&lines.unwrap(), &places, "here");
+            assert_eq!(seen.obstacles.len(), obstacles, "{mount}");
+        }
+    }
 
     #[test]
     fn obstacles_are_read_from_the_helpers_lines() {

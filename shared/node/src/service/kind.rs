@@ -50,6 +50,7 @@ fn manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         rancher,
         peer_urls: request.target.peer_urls.clone(),
         healthy_peers: healthy_peers.collect(),
+        nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: rancher.and(seen).and_then(|seen| seen.version()).into(),
         planned: Default::default(),

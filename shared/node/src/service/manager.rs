@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use async_trait::async_trait;
 use base::shell::{join, quote};
+use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
 use cluster::systemd::GUARD_DROP_IN;
 use diagnosis::model::Distribution;
@@ -211,6 +212,12 @@ impl MemberManager for ServiceManager {
             }
         }
         Ok(found)
+    }
+
+    /// A unit that runs etcd itself is ready when etcd is.
+    async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
+        self.rancher?;
+        Some(self.wait_until_active(stop).await)
     }
 
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {

@@ -11,7 +11,9 @@ mod control;
 mod drop_ins;
 mod kind;
 mod manager;
+mod peer_settings;
 mod rancher;
+mod readiness;
 mod service_type;
 mod view;
 

@@ -45,11 +45,9 @@ impl ServiceManager {
         };
         let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
         let mut text = String::new();
-        if !self
-            .is_healthy_peer(server.get("server").unwrap_or_default())
-            .await
-        {
-            let url = self.find_peer(server).await.ok_or_else(|| {
+        let configured = server.get("server").unwrap_or_default();
+        if self.peers_behind(configured).await.is_none() {
+            let (url, _) = self.find_peer(server).await.ok_or_else(|| {
                 obstacle(
                     format!("no healthy server accepts connections from it on port {}", server.join_port()),
                     format!("Check that {} is running on the other servers, and that no firewall blocks that port.", self.control.name),
@@ -98,7 +96,17 @@ impl ServiceManager {
         )
     }
 
-    async fn find_peer(&self, server: &RancherServer) -> Option<String> {
+    /// The hosts of the servers through which this one would join.
+    pub(super) async fn join_peers(&self, server: &RancherServer) -> Vec<String> {
+        let configured = server.get("server").unwrap_or_default();
+        match self.peers_behind(configured).await {
+            Some(hosts) => hosts,
+            None => self.find_peer(server).await.unwrap_or_default().1,
+        }
+    }
+
+    /// The URL of a healthy peer, and the hosts that it leads to.
+    async fn find_peer(&self, server: &RancherServer) -> Option<(String, Vec<String>)> {
         for host in &self.healthy_peers {
             let url = Endpoint {
                 tls: true,
@@ -106,38 +114,30 @@ impl ServiceManager {
                 port: server.join_port(),
             }
             .to_string();
-            if self.is_healthy_peer(&url).await {
-                return Some(url);
+            if let Some(hosts) = self.peers_behind(&url).await {
+                return Some((url, hosts));
             }
         }
         None
     }
 
-    /// Whether, seen from the node, the URL leads only to healthy members and accepts connections.
-    async fn is_healthy_peer(&self, url: &str) -> bool {
-        let Ok(Endpoint {
-            tls: true,
-            host,
-            port,
-        }) = Endpoint::parse(url, false)
-        else {
-            return false;
-        };
-        let is_peer = |address: &str| self.healthy_peers.iter().any(|peer| peer == address);
-        if !is_peer(&host) {
+    /// The hosts that a URL leads to from the node, if all are healthy members and it accepts
+    /// connections.
+    async fn peers_behind(&self, url: &str) -> Option<Vec<String>> {
+        let Endpoint { host, port, .. } = Endpoint::parse(url, false).ok().filter(|url| url.tls)?;
+        let mut hosts = vec![host.clone()];
+        if !self.healthy_peers.contains(&host) {
             let resolved = self.control.run(&["getent", "ahosts", "--", &host]).await;
-            if !resolved.is_ok_and(|text| {
-                text.lines()
-                    .all(|line| line.split_whitespace().next().is_some_and(is_peer))
-            }) {
-                return false;
-            }
+            let first_word = |line: &str| line.split(' ').next().unwrap_or_default().to_owned();
+            hosts = resolved.ok()?.lines().map(first_word).collect();
+            hosts.dedup();
+        }
+        if !hosts.iter().all(|host| self.healthy_peers.contains(host)) {
+            return None;
         }
         let connection = self.control.machine().connect(Socket::Tcp(&host, port));
-        matches!(
-            tokio::time::timeout(CONNECT_TIMEOUT, connection).await,
-            Ok(Ok(_))
-        )
+        let connection = tokio::time::timeout(CONNECT_TIMEOUT, connection).await;
+        matches!(connection, Ok(Ok(_))).then_some(hosts)
     }
 
     pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, OnceCell};
 
+use cluster::access::DiscoveredNodes;
 use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
 use diagnosis::model::{Distribution, EtcdConfig, Refusal, RefusalId, Version};
 
@@ -58,6 +59,8 @@ pub(super) struct ServiceManager {
     pub peer_urls: Vec<String>,
     /// The hosts of the other voters that were healthy when the command began.
     pub healthy_peers: Vec<String>,
+    /// The nodes that were reached, on which the peers' settings are read.
+    pub nodes: DiscoveredNodes,
     pub aside_dir: Option<String>,
     pub version: Cell<Option<Version>>,
     /// The service as it was first read.

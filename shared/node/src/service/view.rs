@@ -106,7 +106,10 @@ impl ServiceManager {
             // The server recreates the directory long before etcd writes to it.
             view.data.member_present &= self.control.exists(&service.places.wal()).await?;
         } else {
-            view.obstacles.extend(self.join_config(server).await.err());
+            match self.join_config(server).await {
+                Ok(_) => self.compare_with_peers(server, &mut view).await,
+                Err(obstacle) => view.obstacles.push(obstacle),
+            }
         }
         Ok(view)
     }

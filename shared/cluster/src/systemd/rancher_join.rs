@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The settings in which a joining RKE2 or k3s server must match its peer.
+//!
+//! The list is k3s's `CriticalControlArgs` (pkg/daemons/config/types.go). Only a server without data
+//! compares them, so servers can run with different values until one has to join again. The entry
+//! for `servicelb` is left out: k3s stores that setting in another field of the same name.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use diagnosis::model::Distribution;
+
+use super::{RancherServer, Source};
+
+/// Settings with their defaults. A default of `false` marks a boolean.
+const COMMON: [(&str, &str); 6] = [
+    ("cluster-domain", "cluster.local"),
+    ("disable-cloud-controller", "false"),
+    ("egress-selector-mode", "agent"),
+    ("embedded-registry", "false"),
+    ("secrets-encryption-provider", "aescbc"),
+    ("supervisor-metrics", "false"),
+];
+/// RKE2 ignores these, or always sets them itself (rke2, pkg/cli/cmds/server.go and pkg/rke2/rke2.go).
+const K3S_ONLY: [(&str, &str); 6] = [
+    ("disable-helm-controller", "false"),
+    ("disable-network-policy", "false"),
+    ("flannel-backend", "vxlan"),
+    ("flannel-external-ip", "false"),
+    ("flannel-ipv6-masq", "false"),
+    ("secrets-encryption", "false"),
+];
+/// With these values of `cloud-provider-name`, RKE2 disables its own cloud controller.
+const RKE2_CLOUD_PROVIDERS: [&str; 2] = ["rancher-vsphere", "harvester"];
+
+/// A setting whose value in effect differs between two servers.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Mismatch {
+    pub setting: &'static str,
+    pub own: String,
+    pub peer: String,
+}
+
+impl RancherServer {
+    /// The settings because of which this server could not join through `peer`.
+    pub fn mismatches(&self, peer: &Self) -> Vec<Mismatch> {
+        let pairs = self
+            .critical_settings()
+            .into_iter()
+            .zip(peer.critical_settings());
+        pairs
+            .filter(|(own, peer)| own != peer)
+            .map(|((setting, own), (_, peer))| Mismatch { setting, own, peer })
+            .collect()
+    }
+
+    fn critical_settings(&self) -> Vec<(&'static str, String)> {
+        let node_address = self.list("node-ip").into_iter().next();
+        let (pods, services) = match node_address.is_some_and(|address| address.contains(':')) {
+            true => ("fd00:42::/56", "fd00:43::/112"),
+            false => ("10.42.0.0/16", "10.43.0.0/16"),
+        };
+        let addresses = |key, default: &str| {
+            let list = self.list(key);
+            let list = if list.is_empty() {
+                default.split(',').collect()
+            } else {
+                list
+            };
+            Vec::from_iter(list.into_iter().map(|text| normalize(text, None))).join(",")
+        };
+        let services = addresses("service-cidr", services);
+        // By default, the DNS service has the tenth address of each service range.
+        let dns = Vec::from_iter(services.split(',').map(|range| normalize(range, Some(10))));
+        let mut settings = vec![
+            ("cluster-cidr", addresses("cluster-cidr", pods)),
+            ("service-cidr", services),
+            ("cluster-dns", addresses("cluster-dns", &dns.join(","))),
+        ];
+        let is_k3s = self.distribution == Distribution::K3s;
+        let provider = self.get("cloud-provider-name").filter(|_| !is_k3s);
+        let has_provider = provider.is_some_and(|name| RKE2_CLOUD_PROVIDERS.contains(&name));
+        for (key, default) in COMMON
+            .into_iter()
+            .chain(K3S_ONLY.into_iter().filter(|_| is_k3s))
+        {
+            let value = self.get(key).unwrap_or(default);
+            let value = match (key, default) {
+                ("disable-cloud-controller", _) if has_provider => "true".to_owned(),
+                (_, "false") => is_true(value).to_string(),
+                _ => value.to_owned(),
+            };
+            settings.push((key, value));
+        }
+        settings
+    }
+
+    /// The entries of a list. Flags add to the value from the files.
+    fn list(&self, key: &'static str) -> Vec<&str> {
+        let flags = self
+            .occurrences(key)
+            .filter(|(_, source)| **source == Source::Flag);
+        let values = self
+            .in_files(key)
+            .into_iter()
+            .chain(flags.map(|(value, _)| value));
+        let entries = values.flat_map(|value| value.split(['[', ']', '"', ',', ' ']));
+        entries.filter(|entry| !entry.is_empty()).collect()
+    }
+}
+
+/// The spellings of Go's flags and of YAML 1.1.
+fn is_true(value: &str) -> bool {
+    matches!(
+        value.to_lowercase().as_str(),
+        "true" | "t" | "1" | "yes" | "y" | "on"
+    )
+}
+
+/// One spelling for an address or a range. With `index`, that address of the range.
+fn normalize(text: &str, index: Option<u32>) -> String {
+    let parsed = || {
+        let Some((address, prefix)) = text.split_once('/') else {
+            return Some(text.parse::<IpAddr>().ok()?.to_string());
+        };
+        let (prefix, offset) = (prefix.parse::<u32>().ok()?, index.unwrap_or(0));
+        let address: IpAddr = match address.parse().ok()? {
+            IpAddr::V4(address) => {
+                let network = address.to_bits() & !u32::MAX.checked_shr(prefix).unwrap_or(0);
+                Ipv4Addr::from_bits(network.checked_add(offset)?).into()
+            }
+            IpAddr::V6(address) => {
+                let network = address.to_bits() & !u128::MAX.checked_shr(prefix).unwrap_or(0);
+                Ipv6Addr::from_bits(network.checked_add(offset.into())?).into()
+            }
+        };
+        Some(index.map_or_else(|| format!("{address}/{prefix}"), |_| address.to_string()))
+    };
+    parsed().unwrap_or_else(|| text.to_owned())
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Compares an RKE2 or k3s server's settings with its peer's before its member is removed. The
+//! server itself does so only when it joins, which is after the removal.
+
+use std::time::Duration;
+
+use cluster::systemd::{Mismatch, RancherServer, Unit};
+use diagnosis::model::RefusalId;
+
+use super::service_type::ServiceManager;
+use crate::view::{NodeView, Obstacle};
+
+/// A peer's node can stop responding at any time, and must not hold up the replacement.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl ServiceManager {
+    /// Adds an obstacle for each peer that differs, and a note for each that cannot be read.
+    pub(super) async fn compare_with_peers(&self, server: &RancherServer, view: &mut NodeView) {
+        let program = server.distribution.name();
+        for host in self.join_peers(server).await {
+            let peer = tokio::time::timeout(READ_TIMEOUT, self.peer_settings(server, &host)).await;
+            let Ok(Some(peer)) = peer else {
+                view.notes.push(format!(
+                    "The settings of this server were not compared with those of {host}, which \
+                     could not be read. {program} cannot join if settings such as `cluster-cidr` \
+                     differ. To have them compared, use `--ssh` with a login for both nodes."
+                ));
+                continue;
+            };
+            let describe = |Mismatch { setting, own, peer }| {
+                format!("{setting} is {own}, but {peer} on {host}")
+            };
+            let differences = Vec::from_iter(server.mismatches(&peer).into_iter().map(describe));
+            if !differences.is_empty() {
+                view.obstacles.push(Obstacle {
+                    refusal: RefusalId::JoinServer,
+                    sentence: format!(
+                        "{} could not rejoin the cluster: {}",
+                        self.control.runner.place,
+                        differences.join("; ")
+                    ),
+                    remedy: format!(
+                        "{program} requires the same values on a server that joins. Make them \
+                         equal in the configuration files or the unit's flags, and try again. If \
+                         you change {host}, restart {program} there once the cluster can tolerate it."
+                    ),
+                });
+            }
+        }
+    }
+
+    async fn peer_settings(&self, server: &RancherServer, host: &str) -> Option<RancherServer> {
+        let node = self
+            .nodes
+            .all()
+            .into_iter()
+            .find(|node| node.is_called(host))?;
+        let (machine, name) = (node.machine.ok()?, node.installation?.unit?);
+        let unit = Unit::list(machine.as_ref(), &[&name]).await.ok()?.pop()?;
+        let peer = RancherServer::load(machine.as_ref(), server.distribution, Some(&unit)).await;
+        peer.ok()
+    }
+}

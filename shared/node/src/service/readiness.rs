@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Waits until an RKE2 or k3s server has started. Its unit becomes active only when its own API
+//! server is up, which can be minutes after etcd is healthy.
+
+use std::time::{Duration, Instant};
+
+use base::shell::join;
+use base::stop_flag::StopFlag;
+
+use super::service_type::ServiceManager;
+
+/// The server first defragments the new member's database.
+const DEADLINE: Duration = Duration::from_secs(300);
+const PAUSE: Duration = Duration::from_secs(1);
+const LOG_LINES: u32 = 5;
+
+impl ServiceManager {
+    /// Returns a sentence for the final report, as an error if the unit is not active.
+    pub(super) async fn wait_until_active(&self, stop: &StopFlag) -> Result<String, String> {
+        let (name, began) = (&self.control.name, Instant::now());
+        let state = loop {
+            let unit = self.control.unit().await;
+            let unit =
+                unit.map_err(|error| format!("cannot check whether {name} has started: {error}"))?;
+            match unit.get("ActiveState") {
+                "active" => return Ok(format!("{name} is active")),
+                "activating" if !stop.is_set() && began.elapsed() < DEADLINE => {}
+                state => break state.to_owned(),
+            }
+            tokio::time::sleep(PAUSE).await;
+        };
+        let log = self.control.journal(LOG_LINES, None).await;
+        let journalctl = join(["journalctl", "--follow", "--unit", name]);
+        Err(format!(
+            "etcd is healthy, but {name} has not started yet: it is {state}. Do not stop another \
+             server until it is active. Its last log lines are:\n{}To follow the log, run:\n  {}",
+            quoted(&log.unwrap_or_default()),
+            self.control.for_operator(&journalctl)
+        ))
+    }
+}
+
+/// RKE2 and k3s can quote a malformed token, and a log must not control the terminal.
+fn quoted(lines: &[String]) -> String {
+    let shown = lines
+        .iter()
+        .filter(|line| !line.to_lowercase().contains("token"));
+    let shown = shown.map(|line| line.chars().filter(|c| !c.is_control()).take(200));
+    shown
+        .map(|line| format!("  {}\n", String::from_iter(line)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn quoted_log_lines_have_no_token_and_no_control_characters() {
+        let lines = ["invalid Token K10abc", "waiting\u{1b}[2J"].map(str::to_owned);
+        assert_eq!(super::quoted(&lines), "  waiting[2J\n");
+    }
+}
