@@ -27,6 +27,12 @@ pub const TARGETS: [(&str, &[&str]); 2] = [
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=program");
+    // A target that is added later must be embedded by the next build.
+    if let Some(targets) = library_directory(TARGETS[0].1[0])
+        .and_then(|path| Some(path.parent()?.parent()?.to_owned()))
+    {
+        println!("cargo::rerun-if-changed={}", targets.display());
+    }
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     let mut embedded = String::from("&[\n");
     let mut any = false;
@@ -34,7 +40,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let Some(triple) = triples.iter().find(|triple| is_installed(triple)) else {
             continue;
         };
-        let built = build(Path::new("program/Cargo.toml"), triple, &out)?;
+        let built = build(cargo, Path::new("program/Cargo.toml"), triple, &out)?;
         let kept = out.join(format!("etcd-node-helper-{architecture}"));
         fs::copy(&built, &kept)?;
         writeln!(
@@ -46,8 +52,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     if !any {
         println!(
-            "cargo::warning=no Linux target is installed for this compiler: the helper binary is \
-             not embedded and etcd-replace will ask for --helper-binary"
+            "cargo::warning=no Linux target is installed, so the plugins cannot work on nodes. Run \
+             `rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl` and build again"
         );
     }
     embedded.push(']');
@@ -57,19 +63,33 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 /// Whether the standard library for a target is there.
 pub fn is_installed(triple: &str) -> bool {
+    library_directory(triple).is_some_and(|path| path.is_dir())
+}
+
+/// `SYSROOT/lib/rustlib/TRIPLE/lib`, whether or not it exists.
+fn library_directory(triple: &str) -> Option<PathBuf> {
     let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    Command::new(rustc)
+    let output = Command::new(rustc)
         .args(["--print", "target-libdir", "--target", triple])
         .output()
-        .is_ok_and(|output| {
-            output.status.success()
-                && Path::new(String::from_utf8_lossy(&output.stdout).trim()).is_dir()
-        })
+        .ok()?;
+    let path = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
+    output.status.success().then_some(path)
+}
+
+/// The cargo that runs this build.
+pub fn cargo() -> Command {
+    Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
 /// Builds with the linker that comes with the compiler, which needs no C compiler for the
 /// target; where a distribution's compiler has none, with `cc`.
-pub fn build(manifest: &Path, triple: &str, out: &Path) -> Result<PathBuf, Box<dyn Error>> {
+pub fn build(
+    cargo: impl Fn() -> Command,
+    manifest: &Path,
+    triple: &str,
+    out: &Path,
+) -> Result<PathBuf, Box<dyn Error>> {
     // The start files that come with a musl target have a `_start` of their own.
     let common = [
         "-Crelocation-model=static",
@@ -82,7 +102,7 @@ pub fn build(manifest: &Path, triple: &str, out: &Path) -> Result<PathBuf, Box<d
     for linker in [&with_lld[..], &with_cc[..]] {
         let flags = [&common[..], linker].concat().join("\u{1f}");
         let target_dir = out.join("helper-target");
-        let output = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+        let output = cargo()
             .args(["build", "--quiet", "--release", "--locked"])
             .arg("--manifest-path")
             .arg(manifest)

@@ -118,6 +118,16 @@ fn help_names_the_command_as_kubectl_runs_it() {
         version.stdout.starts_with("kubectl etcd-health "),
         "{version:?}"
     );
+    let helpers = version.stdout.lines().nth(1).unwrap_or_default();
+    let own = if cfg!(target_arch = "aarch64") {
+        "arm64"
+    } else {
+        "amd64"
+    };
+    assert!(
+        helpers.starts_with("node helpers: ") && helpers.contains(own),
+        "{version:?}"
+    );
 }
 
 #[test]

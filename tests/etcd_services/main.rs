@@ -5,6 +5,7 @@
 // A failed test shows what the plugins printed.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod helper;
 mod operator;
 mod rancher;
 mod units;

@@ -207,7 +207,10 @@ fn the_server_is_awaited(operator: &Operator) {
     operator.replace("node n2 --ssh n3 --trust-image-version --yes", 0, &[phrase]);
     let unit = operator.shell(1, "systemctl show --value -p ActiveState k3s");
     assert_eq!(unit.trim(), state);
-    operator.shell(1, "rm /run/ready-delay; systemctl is-active k3s || systemctl restart k3s");
+    operator.shell(
+        1,
+        "rm /run/ready-delay; systemctl is-active k3s || systemctl restart k3s",
+    );
 }
 
 #[test]

@@ -123,6 +123,7 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
 }
 
 fn build(printer: Printer) -> Result<PathBuf, ShownError> {
+    crate::helper_targets::add_missing(printer);
     printer.note("building the release binaries; this takes a few minutes");
     let mut command = crate::cargo::cargo();
     command

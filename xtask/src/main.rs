@@ -12,6 +12,7 @@ mod docs;
 mod fuzz;
 #[cfg(test)]
 mod headers;
+mod helper_targets;
 mod install;
 mod lab;
 mod record;

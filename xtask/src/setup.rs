@@ -44,6 +44,9 @@ impl Setup {
         let reference = setup::ReferenceClient::build()?;
         printer.data(&format!("reference etcd client: {}", reference.display()));
         printer.data(&format!("promtool: {}", setup::promtool()?.display()));
+        let arm64 = setup::Arm64Tools::get()?;
+        printer.data(&format!("Rust for arm64: {}", arm64.rust.display()));
+        printer.data(&format!("qemu for arm64: {}", arm64.qemu.display()));
         for suite in ["bookworm", "trixie", "sid"] {
             let engine = setup::docker_engine(suite)?;
             printer.data(&format!("docker engine {}: Debian {suite}", engine.version));

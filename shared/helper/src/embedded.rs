@@ -37,6 +37,21 @@ pub fn binary(architecture: Architecture) -> Option<&'static [u8]> {
         .map(|(_, bytes)| *bytes)
 }
 
+/// What a plugin's `--version` prints after its name: the version, then the embedded helpers.
+pub fn long_version(version: &str) -> String {
+    let names: Vec<&str> = [
+        ("amd64", Architecture::X86_64),
+        ("arm64", Architecture::Aarch64),
+    ]
+    .into_iter()
+    .filter_map(|(name, architecture)| binary(architecture).and(Some(name)))
+    .collect();
+    match names[..] {
+        [] => format!("{version}\nnode helpers: none"),
+        _ => format!("{version}\nnode helpers: {}", names.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,7 +10,7 @@ mod lines;
 mod requests;
 mod source;
 
-pub use embedded::{Architecture, binary};
+pub use embedded::{Architecture, binary, long_version};
 pub use lines::{Kind, NotALine, Outcome, Stat, linux_error, parse, read_content};
 pub use requests::arguments;
 pub use source::HelperSource;

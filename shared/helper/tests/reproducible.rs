@@ -27,7 +27,7 @@ fn another_folder_gives_the_same_program() {
     let (_, triples) = build::TARGETS.iter().find(|(one, _)| *one == name).unwrap();
     let triple = triples.iter().find(|one| build::is_installed(one)).unwrap();
     let out = elsewhere.path().join("out");
-    let again = build::build(&source.join("Cargo.toml"), triple, &out).unwrap();
+    let again = build::build(build::cargo, &source.join("Cargo.toml"), triple, &out).unwrap();
 
     let embedded = binary(Architecture::from_name(name).unwrap()).unwrap();
     assert!(

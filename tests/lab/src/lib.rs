@@ -15,12 +15,17 @@
 
 mod alarm;
 mod api;
+pub mod arm64;
 mod built;
 mod cluster;
 mod error;
 mod etcd;
 pub mod fault;
 mod fixture;
+// Its `main` is for cargo to call.
+#[allow(dead_code)]
+#[path = "../../../shared/helper/build.rs"]
+pub mod helper_build;
 mod killer;
 mod kubeadm;
 mod lab_type;
@@ -51,6 +56,7 @@ pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;
 pub use leash::Leash;
 pub use node::{Engine, Kind, Network, Node, SshAccess, write_runc};
+pub use node_helper::HelperSource;
 pub use of_the_machine::OF_THE_MACHINE;
 pub use run::{Done, Run};
 pub use scenarios::{STEPS, Scenarios};

@@ -41,6 +41,8 @@ fn add(name: &str, command: Command, pages: &mut Vec<Page>) -> std::io::Result<(
     let mut named = command
         .name(name.to_owned())
         .display_name(name)
+        // It lists the embedded helpers, which depend on the toolchain.
+        .long_version(None)
         .bin_name(usage);
     let is_access = |flag: &Arg| {
         flag.get_help_heading()

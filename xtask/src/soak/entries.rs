@@ -71,6 +71,36 @@ pub const ENTRIES: &[Entry] = &[
         )],
     },
     Entry {
+        name: "ssh-settings",
+        what: "a replacement that is interrupted by Ctrl-C and resumed, once for each ssh and sudo setting",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_ssh",
+            "--",
+            "stops_at_ctrl_c",
+            "--nocapture",
+        ],
+        env: &[("ETCD_SSH_EACH_SETTING", "1")],
+    },
+    Entry {
+        name: "k3s-never-ready",
+        what: "a replacement on the k3s stand-in whose unit does not become active in time",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_services",
+            "--",
+            "k3s",
+            "--nocapture",
+        ],
+        env: &[("ETCD_SERVICES_NEVER_READY", "1")],
+    },
+    Entry {
         name: "service-power-cuts",
         what: "a power cut of the node at every step of a replacement, on a systemd unit and on the RKE2 stand-in",
         cargo: &[

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The embedded program, really run on real files.
-
-#![allow(clippy::unwrap_used)]
+//! The helper's commands on real files. `tests/helper_arm64` runs these on the arm64 build too.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -11,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use node_helper::{Architecture, Kind, Outcome, arguments, binary, frames, parse, read_content};
+use node_helper::{Kind, Outcome, arguments, frames, parse, read_content};
 
 struct Place {
     folder: tempfile::TempDir,
@@ -25,14 +23,14 @@ fn program() -> &'static Path {
     let (_, path) = PROGRAM.get_or_init(|| {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("helper");
-        let bytes = binary(Architecture::from_name(std::env::consts::ARCH).unwrap()).unwrap();
+        let bytes = crate::helper();
         let mut file = fs::OpenOptions::new()
             .create_new(true)
             .write(true)
             .mode(0o755)
             .open(&path)
             .unwrap();
-        file.write_all(bytes).unwrap();
+        file.write_all(&bytes).unwrap();
         (folder, path)
     });
     path

@@ -4,6 +4,7 @@
 
 mod again;
 mod apt_sources;
+mod arm64;
 mod cache;
 mod cargo_tools;
 mod conda;
@@ -16,6 +17,7 @@ mod pypi;
 mod reference_client;
 mod say;
 
+pub use arm64::Arm64Tools;
 pub use cache::root as cache_root;
 pub use cargo_tools::{cargo_deny, cargo_nextest};
 pub use conda::conda_packages;

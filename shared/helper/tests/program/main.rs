@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The embedded helper for this machine's architecture.
+
+#![allow(clippy::unwrap_used)]
+
+mod commands;
+
+fn helper() -> Vec<u8> {
+    let source = node_helper::HelperSource::default();
+    source.program(std::env::consts::ARCH).unwrap()
+}
