@@ -121,6 +121,14 @@ fn a_jump_host_waits_for_its_user(user: &Workstation) {
     let phrases = ["needs a password", "in a terminal"];
     expect(&mut setup.health("ubuntu"), 2, &phrases);
 
+    let askpass = setup.directory.path().join("askpass");
+    let script = format!("#!/bin/sh\necho {}\n", base::shell::quote(PASSWORD));
+    let install = Run::new("install").arg("/dev/stdin").arg(&askpass);
+    install.input(script).ok().unwrap();
+    let mut health = setup.health("ubuntu");
+    health.env("SSH_ASKPASS", askpass);
+    assert_reached_all_nodes(&expect(health.env("SSH_ASKPASS_REQUIRE", "force"), 0, &[]));
+
     let mut terminal = Terminal::run(user, &setup.health("ubuntu"));
     terminal.answer_until(PASSWORD, Terminal::is_asking);
     terminal.press_ctrl_c();
