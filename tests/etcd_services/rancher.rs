@@ -132,7 +132,7 @@ fn http_endpoints_are_read(operator: &Operator) {
     let skipped = &local["skipped_checks"][0];
     assert_eq!(
         skipped["checks"],
-        json!(["disk", "load", "health pages", "clock"])
+        json!(["disk", "load", "quota", "health pages", "clock"])
     );
     let names = skipped["members"].as_array().unwrap().iter();
     let mut nodes: Vec<_> = names.map(|name| &name.as_str().unwrap()[..2]).collect();

@@ -271,5 +271,10 @@ fn state_of(server: &RunningServer) -> (ProcessState, String) {
 }
 
 fn probe(log: Option<LogTail>) -> Probe<LogTail> {
-    log.map_or(Probe::NotTried, |log| Probe::answered(log, Duration::ZERO))
+    match log {
+        Some(log) => Probe::answered(log, Duration::ZERO),
+        None => Probe::Skipped {
+            reason: "etcd's log was not found on the node".to_owned(),
+        },
+    }
 }
