@@ -22,7 +22,7 @@ pub(super) struct RemoteMachine {
     agent: Agent,
     /// Killed on drop, which ends the agent.
     pub _ssh: Option<Child>,
-    /// Set once the helper has started a copy of itself. One in a container never has to.
+    /// Set once the helper has started a copy of itself. This is only checked over ssh.
     can_detach: OnceCell<()>,
 }
 
