@@ -26,5 +26,7 @@ fn words(part: Part) -> &'static str {
         Part::OlderState => "reading the state before the last commit",
         Part::Unlinked => "searching the unlinked pages",
         Part::Log => "reading the WAL",
+        Part::AllPages => "searching every page",
+        Part::Writing => "writing the database",
     }
 }

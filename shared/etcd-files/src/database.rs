@@ -13,7 +13,7 @@ use super::state::walk_state;
 /// Bytes of a meta page that are looked at: page header and fields.
 const META_BYTES: usize = 80;
 /// What bbolt takes when no meta page tells the page size.
-const USUAL_PAGE_BYTES: u32 = 4096;
+pub const USUAL_PAGE_BYTES: u32 = 4096;
 
 /// Pages looked at to tell whether a file is a database at all.
 const SNIFFED_PAGES: u64 = 64;
@@ -145,7 +145,7 @@ impl DbReport {
 }
 
 /// The two meta pages.
-pub(crate) fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
+pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
     let read = |offset| {
         let left = source
             .len()

@@ -16,6 +16,7 @@ mod fault;
 mod file;
 mod filefault;
 mod files;
+pub mod format;
 mod history;
 mod identity;
 mod layout;

@@ -35,4 +35,8 @@ pub enum Part {
     Unlinked,
     /// The write-ahead log.
     Log,
+    /// Every page, linked or not, for a salvage.
+    AllPages,
+    /// A new database.
+    Writing,
 }

@@ -13,7 +13,7 @@ const NEAR_BYTES: u64 = 32 * 1024;
 
 /// Reads pieces of a source through one buffer; pages that lie one behind the other cost one
 /// system call for many.
-pub(crate) struct Window<'s> {
+pub struct Window<'s> {
     source: &'s dyn Source,
     /// Only the first `held` bytes count.
     buffer: Vec<u8>,
@@ -23,7 +23,7 @@ pub(crate) struct Window<'s> {
 }
 
 impl<'s> Window<'s> {
-    pub(crate) fn new(source: &'s dyn Source) -> Self {
+    pub fn new(source: &'s dyn Source) -> Self {
         Self {
             source,
             buffer: Vec::new(),
@@ -33,12 +33,12 @@ impl<'s> Window<'s> {
         }
     }
 
-    pub(crate) fn source(&self) -> &'s dyn Source {
+    pub fn source(&self) -> &'s dyn Source {
         self.source
     }
 
     /// The `bytes` at `offset`. The caller bounds `bytes`; the buffer grows to it.
-    pub(crate) fn read(&mut self, offset: u64, bytes: usize) -> io::Result<&[u8]> {
+    pub fn read(&mut self, offset: u64, bytes: usize) -> io::Result<&[u8]> {
         let wanted = bytes as u64;
         let end = offset
             .checked_add(wanted)

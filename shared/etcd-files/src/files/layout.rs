@@ -10,21 +10,21 @@ use crate::wal::segment_name;
 
 /// The files a path leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Files {
-    pub(crate) kind: FilesKind,
-    pub(crate) database: Option<PathBuf>,
+pub struct Files {
+    pub kind: FilesKind,
+    pub database: Option<PathBuf>,
     /// Where the database of a data dir should be.
-    pub(crate) snap_dir: Option<PathBuf>,
-    pub(crate) wal_dir: Option<PathBuf>,
+    pub snap_dir: Option<PathBuf>,
+    pub wal_dir: Option<PathBuf>,
     /// Whether it is the folder of a member, which has a WAL.
-    pub(crate) is_member: bool,
+    pub is_member: bool,
     /// A single segment or raft snapshot.
-    pub(crate) single: Option<PathBuf>,
+    pub single: Option<PathBuf>,
 }
 
 /// Finds out what `path` is: a data dir, its `member`, `member/snap`, a WAL directory, or one
 /// file. `wal_dir` names a WAL kept elsewhere (`--wal-dir` of etcd).
-pub(crate) fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError> {
+pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError> {
     let stat = fs::metadata(path).map_err(|error| DbError::io(path, error))?;
     let mut files = Files {
         kind: FilesKind::DataDir,
@@ -88,7 +88,7 @@ pub(crate) fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, D
 }
 
 /// The names in a directory, sorted; a missing directory has none.
-pub(crate) fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
+pub fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -108,7 +108,7 @@ fn holds(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<bool, DbError> {
 }
 
 /// The index a snapshot's database is named by: `<16 hex digits>.snap.db`.
-pub(crate) fn snapshot_database_index(name: &str) -> Option<u64> {
+pub fn snapshot_database_index(name: &str) -> Option<u64> {
     hex(name.strip_suffix(".snap.db")?)
 }
 

@@ -9,4 +9,4 @@ mod snapshot_database;
 mod stamps;
 
 pub use inspect::{InspectOptions, inspect, inspect_bytes};
-pub(crate) use layout::find_files;
+pub use layout::{Files, find_files, names_in, snapshot_database_index};

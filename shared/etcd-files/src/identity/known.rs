@@ -111,7 +111,7 @@ pub(crate) fn read_identity<'a>(
     let records = |name: &str| bucket(name).into_iter().flatten();
     let identity = Identity {
         members: records("members")
-            .filter_map(|(_, value)| member(value))
+            .filter_map(|(_, value)| Member::parse(value))
             .collect(),
         removed_members: records("members_removed")
             .filter_map(|(id, _)| text(id))
@@ -138,15 +138,18 @@ pub(crate) fn read_identity<'a>(
     (identity, compaction)
 }
 
-fn member(value: &[u8]) -> Option<Member> {
-    let json: MemberJson = serde_json::from_slice(value).ok()?;
-    Some(Member {
-        id: show_id(json.id),
-        name: json.name,
-        peer_urls: json.peer_urls.unwrap_or_default(),
-        client_urls: json.client_urls.unwrap_or_default(),
-        is_learner: json.is_learner,
-    })
+impl Member {
+    /// Decodes a value of the bucket `members`.
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        let json: MemberJson = serde_json::from_slice(value).ok()?;
+        Some(Self {
+            id: show_id(json.id),
+            name: json.name,
+            peer_urls: json.peer_urls.unwrap_or_default(),
+            client_urls: json.client_urls.unwrap_or_default(),
+            is_learner: json.is_learner,
+        })
+    }
 }
 
 fn conf_state(value: &[u8]) -> Option<ConfState> {

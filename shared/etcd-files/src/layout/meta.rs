@@ -68,6 +68,18 @@ pub enum MetaFault {
 }
 
 impl Meta {
+    /// The bytes that follow the header of a meta page.
+    pub fn encode(&self) -> Vec<u8> {
+        let words = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes);
+        let BucketHeader { root, sequence } = self.root;
+        let longs = [root, sequence, self.freelist, self.high_water, self.txid];
+        let mut bytes = [words.concat(), longs.map(u64::to_le_bytes).concat()].concat();
+        let mut fnv = fnv::FnvHasher::default();
+        fnv.write(&bytes);
+        bytes.extend(fnv.finish().to_le_bytes());
+        bytes
+    }
+
     /// Reads and validates the meta page at the start of `page` (its page header included).
     pub fn parse(page: &[u8]) -> Result<Self, MetaFault> {
         let body = page.get(PAGE_HEADER_BYTES..).ok_or(MetaFault::Missing)?;

@@ -49,6 +49,25 @@ impl PageHeader {
         })
     }
 
+    /// The bytes of a header.
+    pub fn encode(id: u64, kind: PageKind, count: u16, overflow: u32) -> Vec<u8> {
+        let flags = match kind {
+            PageKind::Branch => BRANCH,
+            PageKind::Leaf => LEAF,
+            PageKind::Meta => META,
+            PageKind::Freelist => FREELIST,
+            PageKind::Unknown => 0,
+        };
+        let (flags, count) = (flags.to_le_bytes(), count.to_le_bytes());
+        [
+            &id.to_le_bytes()[..],
+            &flags,
+            &count,
+            &overflow.to_le_bytes(),
+        ]
+        .concat()
+    }
+
     /// The type of the page.
     pub fn kind(self) -> PageKind {
         match self.flags {

@@ -13,7 +13,6 @@ mod sequence;
 pub use content::KeyContent;
 pub(crate) use content::{Compaction, scan_keys};
 pub use hash::{HashKv, HashOutcome, HashWish};
-pub(crate) use prefix::resource_of;
-pub use prefix::{PrefixUse, Resource};
+pub use prefix::{PrefixUse, Resource, resource_of};
 pub use record::KeyValue;
 pub use revision::Revision;

@@ -135,7 +135,7 @@ fn resource_name(prefix: &[u8]) -> Option<String> {
 }
 
 /// The Kubernetes object behind a key of the form `/registry/[group/]resource/[namespace/]name`.
-pub(crate) fn resource_of(key: &[u8]) -> Option<Resource> {
+pub fn resource_of(key: &[u8]) -> Option<Resource> {
     let text = std::str::from_utf8(key).ok()?;
     if text.chars().any(char::is_control) {
         return None;

@@ -34,6 +34,22 @@ impl Revision {
         })
     }
 
+    /// The first change of the transaction `main`.
+    pub fn first_of(main: i64) -> Self {
+        Self {
+            main,
+            sub: 0,
+            is_tombstone: false,
+        }
+    }
+
+    /// The key of this revision in the bucket `key`.
+    pub fn to_bytes(self) -> Vec<u8> {
+        let mark: &[u8] = if self.is_tombstone { b"t" } else { b"" };
+        let (main, sub) = (self.main.to_be_bytes(), self.sub.to_be_bytes());
+        [&main[..], b"_", &sub, mark].concat()
+    }
+
     /// The main revision of a value of the bucket `meta` (`finishedCompactRev`).
     pub fn parse_main(value: &[u8]) -> Option<i64> {
         Self::parse(value).map(|revision| revision.main)

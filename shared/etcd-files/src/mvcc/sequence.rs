@@ -32,12 +32,7 @@ impl Sequence {
 
     /// The start of the history after a compaction. An empty store is at revision 1.
     pub(super) fn after(compact_revision: i64) -> Self {
-        let revision = Revision {
-            main: compact_revision.max(1),
-            sub: 0,
-            is_tombstone: false,
-        };
-        Self::of(revision, false)
+        Self::of(Revision::first_of(compact_revision.max(1)), false)
     }
 
     pub(super) fn append(&mut self, next: &Self) {

@@ -4,7 +4,7 @@ use std::io;
 
 use prost::Message as _;
 
-use super::record::Record;
+use super::record::{Record, RecordKind};
 use crate::window::Window;
 
 /// Bytes of the length field before each record.
@@ -16,7 +16,7 @@ const SECTOR_BYTES: u64 = 512;
 
 /// What stands at an offset of a segment.
 #[derive(Debug)]
-pub(crate) enum Frame {
+pub enum Frame {
     /// A record, and where the next one begins.
     Record(Record, u64),
     /// The end: of the file, or of what has been written of it.
@@ -33,7 +33,7 @@ pub(crate) enum Frame {
 
 /// Reads the frame at `offset`: a little-endian length whose top byte tells the padding, then
 /// the record, padded to 8 bytes (`wal/encoder.go`).
-pub(crate) fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
+pub fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
     let file_bytes = window.source().len();
     let left = file_bytes.saturating_sub(offset);
     if left == 0 {
@@ -75,6 +75,24 @@ pub(crate) fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
             }
         }
     }
+}
+
+/// Encodes a record as etcd does. Returns its bytes, and the running checksum `crc` after it.
+pub fn encode_frame(kind: RecordKind, data: Vec<u8>, crc: u32) -> (Vec<u8>, u32) {
+    let record = Record {
+        kind: kind as i64,
+        crc: crc32c::crc32c_append(crc, &data),
+        data: Some(data),
+    };
+    let mut body = record.encode_to_vec();
+    let mut length = body.len() as u64;
+    body.resize(body.len().next_multiple_of(8), 0);
+    let padding = body.len() as u64 - length;
+    if padding > 0 {
+        length |= (0x80 | padding) << 56;
+    }
+    let bytes = [&length.to_le_bytes(), body.as_slice()].concat();
+    (bytes, record.crc)
 }
 
 /// Whether the bytes of the record at `offset` hold a sector that was never written.

@@ -5,8 +5,9 @@
 
 use prost::Message as _;
 
+use super::frame::encode_frame;
 use super::history::BOOTSTRAP_TERM;
-use super::record::{Record, State};
+use super::record::{RecordKind, State};
 use super::report::{EntryPosition, WalReport};
 use super::scan::WalScan;
 use super::segment::segment_name;
@@ -36,8 +37,6 @@ pub struct ReplayStart {
     /// The position in [`WalReport::segments`] of the first segment that is needed.
     pub first_segment: usize,
 }
-
-const RECORD_STATE: i64 = 3;
 
 impl WalReplay {
     /// `report` is the check of the scanned log. Returns `None` if the log is empty or damaged.
@@ -80,7 +79,7 @@ impl WalReplay {
             end,
             has_full_history: !is_restored && starts.iter().any(|start| start.index == 0),
             starts,
-            commit_record: frame(&state, scan.crc),
+            commit_record: encode_frame(RecordKind::State, state.encode_to_vec(), scan.crc).0,
         })
     }
 
@@ -89,22 +88,4 @@ impl WalReplay {
         let mut starts = self.starts.iter();
         starts.rfind(|start| start.index <= applied_index)
     }
-}
-
-/// Encodes a state record as etcd does, continuing the running checksum `crc`.
-fn frame(state: &State, crc: u32) -> Vec<u8> {
-    let data = state.encode_to_vec();
-    let record = Record {
-        kind: RECORD_STATE,
-        crc: crc32c::crc32c_append(crc, &data),
-        data: Some(data),
-    };
-    let mut body = record.encode_to_vec();
-    let mut length = body.len() as u64;
-    body.resize(body.len().next_multiple_of(8), 0);
-    let padding = body.len() as u64 - length;
-    if padding > 0 {
-        length |= (0x80 | padding) << 56;
-    }
-    [&length.to_le_bytes(), body.as_slice()].concat()
 }

@@ -5,6 +5,10 @@
 use prost::Message;
 
 use super::frame::{Frame, frame_at};
+use super::messages::{
+    ALARM_DEACTIVATE, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, ENTRY_NORMAL, Operation,
+    RaftRequest,
+};
 use super::record::{FullEntry, RecordKind};
 use crate::source::Source;
 use crate::window::Window;
@@ -99,14 +103,14 @@ impl From<RaftRequest> for Request {
         let simple = operation.simple();
         let mut writes = Vec::new();
         operation.list(&mut writes);
-        writes.extend(request.revocation.map(|()| Write::RevokeLease));
+        writes.extend(request.revocation.map(|_| Write::RevokeLease));
         let disarms = request
             .alarm
             .is_some_and(|alarm| alarm.action == ALARM_DEACTIVATE);
         Self {
             writes,
             simple,
-            lifts_restriction: disarms || request.auth_disable.is_some(),
+            lifts_restriction: disarms || request.auth == Some(AuthChange::Disable(())),
         }
     }
 }
@@ -159,94 +163,4 @@ impl Operation {
         let put = self.put.as_ref()?;
         (put.lease == 0 && !put.keeps_value && !put.keeps_lease).then_some(&put.key)
     }
-}
-
-const ENTRY_NORMAL: i32 = 0;
-const COMPARE_EQUAL: i32 = 0;
-const COMPARE_MOD_REVISION: i32 = 2;
-const ALARM_DEACTIVATE: i32 = 2;
-
-/// `etcdserverpb.InternalRaftRequest`.
-#[derive(Message)]
-struct RaftRequest {
-    #[prost(message, optional, boxed, tag = "4")]
-    put: Option<Box<Put>>,
-    #[prost(message, optional, boxed, tag = "5")]
-    delete: Option<Box<Delete>>,
-    #[prost(message, optional, boxed, tag = "6")]
-    transaction: Option<Box<Transaction>>,
-    #[prost(message, optional, tag = "9")]
-    revocation: Option<()>,
-    #[prost(message, optional, tag = "10")]
-    alarm: Option<Alarm>,
-    #[prost(message, optional, tag = "1011")]
-    auth_disable: Option<()>,
-}
-
-/// `etcdserverpb.RequestOp`.
-#[derive(Message)]
-struct Operation {
-    #[prost(message, optional, boxed, tag = "2")]
-    put: Option<Box<Put>>,
-    #[prost(message, optional, boxed, tag = "3")]
-    delete: Option<Box<Delete>>,
-    #[prost(message, optional, boxed, tag = "4")]
-    transaction: Option<Box<Transaction>>,
-}
-
-/// `etcdserverpb.PutRequest`.
-#[derive(Message)]
-struct Put {
-    #[prost(bytes = "vec", tag = "1")]
-    key: Vec<u8>,
-    #[prost(bytes = "vec", tag = "2")]
-    value: Vec<u8>,
-    #[prost(int64, tag = "3")]
-    lease: i64,
-    #[prost(bool, tag = "5")]
-    keeps_value: bool,
-    #[prost(bool, tag = "6")]
-    keeps_lease: bool,
-}
-
-/// `etcdserverpb.DeleteRangeRequest`.
-#[derive(Message)]
-struct Delete {
-    #[prost(bytes = "vec", tag = "1")]
-    key: Vec<u8>,
-    #[prost(bytes = "vec", tag = "2")]
-    range_end: Vec<u8>,
-}
-
-/// `etcdserverpb.TxnRequest`.
-#[derive(Message)]
-struct Transaction {
-    #[prost(message, repeated, tag = "1")]
-    compare: Vec<Compare>,
-    #[prost(message, repeated, tag = "2")]
-    success: Vec<Operation>,
-    #[prost(message, repeated, tag = "3")]
-    failure: Vec<Operation>,
-}
-
-/// `etcdserverpb.Compare`.
-#[derive(Message)]
-struct Compare {
-    #[prost(int32, tag = "1")]
-    result: i32,
-    #[prost(int32, tag = "2")]
-    target: i32,
-    #[prost(bytes = "vec", tag = "3")]
-    key: Vec<u8>,
-    #[prost(int64, tag = "6")]
-    revision: i64,
-    #[prost(bytes = "vec", tag = "64")]
-    range_end: Vec<u8>,
-}
-
-/// `etcdserverpb.AlarmRequest`.
-#[derive(Message)]
-struct Alarm {
-    #[prost(int32, tag = "1")]
-    action: i32,
 }

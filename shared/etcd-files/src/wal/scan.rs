@@ -15,7 +15,7 @@ use super::segment::segment_name;
 use crate::source::FileSource;
 use crate::window::Window;
 
-const ENTRY_CONF_CHANGE: i32 = 1;
+pub const ENTRY_CONF_CHANGE: i32 = 1;
 
 /// The sound records of a log.
 #[derive(Debug)]
@@ -110,16 +110,16 @@ impl WalScan {
 
 /// `raftpb.ConfChange`.
 #[derive(Message)]
-struct ConfChange {
+pub struct ConfChange {
     #[prost(uint64, tag = "1")]
-    request_id: u64,
+    pub request_id: u64,
     #[prost(int32, tag = "2")]
-    kind: i32,
+    pub kind: i32,
     #[prost(uint64, tag = "3")]
-    member_id: u64,
+    pub member_id: u64,
     /// The member as JSON.
     #[prost(bytes = "vec", tag = "4")]
-    context: Vec<u8>,
+    pub context: Vec<u8>,
 }
 
 impl ConfChange {

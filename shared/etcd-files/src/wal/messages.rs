@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The requests that the entries of a log hold.
+
+use prost::{Message, Oneof};
+
+pub const ENTRY_NORMAL: i32 = 0;
+pub const COMPARE_EQUAL: i32 = 0;
+pub const COMPARE_MOD_REVISION: i32 = 2;
+pub const ALARM_GET: i32 = 0;
+pub const ALARM_DEACTIVATE: i32 = 2;
+
+/// `etcdserverpb.InternalRaftRequest`.
+#[derive(Message)]
+pub struct RaftRequest {
+    #[prost(message, optional, boxed, tag = "4")]
+    pub put: Option<Box<Put>>,
+    #[prost(message, optional, boxed, tag = "5")]
+    pub delete: Option<Box<Delete>>,
+    #[prost(message, optional, boxed, tag = "6")]
+    pub transaction: Option<Box<Transaction>>,
+    #[prost(message, optional, tag = "7")]
+    pub compaction: Option<Compaction>,
+    #[prost(message, optional, tag = "8")]
+    pub grant: Option<Grant>,
+    #[prost(message, optional, tag = "9")]
+    pub revocation: Option<Revocation>,
+    #[prost(message, optional, tag = "10")]
+    pub alarm: Option<Alarm>,
+    #[prost(
+        oneof = "AuthChange",
+        tags = "1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
+    )]
+    pub auth: Option<AuthChange>,
+}
+
+/// The requests that change users, roles or whether authentication is enabled.
+#[derive(PartialEq, Oneof)]
+pub enum AuthChange {
+    #[prost(message, tag = "1000")]
+    Enable(()),
+    #[prost(message, tag = "1011")]
+    Disable(()),
+    #[prost(message, tag = "1100")]
+    AddUser(()),
+    #[prost(message, tag = "1101")]
+    DeleteUser(()),
+    #[prost(message, tag = "1103")]
+    ChangePassword(()),
+    #[prost(message, tag = "1104")]
+    GrantRole(()),
+    #[prost(message, tag = "1105")]
+    RevokeRole(()),
+    #[prost(message, tag = "1200")]
+    AddRole(()),
+    #[prost(message, tag = "1201")]
+    DeleteRole(()),
+    #[prost(message, tag = "1203")]
+    GrantPermission(()),
+    #[prost(message, tag = "1204")]
+    RevokePermission(()),
+}
+
+/// `etcdserverpb.CompactionRequest`.
+#[derive(Message)]
+pub struct Compaction {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+}
+
+/// `etcdserverpb.LeaseGrantRequest`.
+#[derive(Message)]
+pub struct Grant {
+    #[prost(int64, tag = "1")]
+    pub ttl_seconds: i64,
+    #[prost(int64, tag = "2")]
+    pub lease: i64,
+}
+
+/// `etcdserverpb.LeaseRevokeRequest`.
+#[derive(Message)]
+pub struct Revocation {
+    #[prost(int64, tag = "1")]
+    pub lease: i64,
+}
+
+/// `etcdserverpb.RequestOp`.
+#[derive(Message)]
+pub struct Operation {
+    #[prost(message, optional, boxed, tag = "2")]
+    pub put: Option<Box<Put>>,
+    #[prost(message, optional, boxed, tag = "3")]
+    pub delete: Option<Box<Delete>>,
+    #[prost(message, optional, boxed, tag = "4")]
+    pub transaction: Option<Box<Transaction>>,
+}
+
+/// `etcdserverpb.PutRequest`.
+#[derive(Message)]
+pub struct Put {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub value: Vec<u8>,
+    #[prost(int64, tag = "3")]
+    pub lease: i64,
+    #[prost(bool, tag = "5")]
+    pub keeps_value: bool,
+    #[prost(bool, tag = "6")]
+    pub keeps_lease: bool,
+}
+
+/// `etcdserverpb.DeleteRangeRequest`.
+#[derive(Message)]
+pub struct Delete {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub range_end: Vec<u8>,
+}
+
+/// `etcdserverpb.TxnRequest`.
+#[derive(Message)]
+pub struct Transaction {
+    #[prost(message, repeated, tag = "1")]
+    pub compare: Vec<Compare>,
+    #[prost(message, repeated, tag = "2")]
+    pub success: Vec<Operation>,
+    #[prost(message, repeated, tag = "3")]
+    pub failure: Vec<Operation>,
+}
+
+/// `etcdserverpb.Compare`.
+#[derive(Message)]
+pub struct Compare {
+    #[prost(int32, tag = "1")]
+    pub result: i32,
+    #[prost(int32, tag = "2")]
+    pub target: i32,
+    #[prost(bytes = "vec", tag = "3")]
+    pub key: Vec<u8>,
+    #[prost(int64, tag = "4")]
+    pub version: i64,
+    #[prost(int64, tag = "5")]
+    pub create_revision: i64,
+    #[prost(int64, tag = "6")]
+    pub revision: i64,
+    #[prost(bytes = "vec", tag = "64")]
+    pub range_end: Vec<u8>,
+}
+
+/// `etcdserverpb.AlarmRequest`.
+#[derive(Message)]
+pub struct Alarm {
+    #[prost(int32, tag = "1")]
+    pub action: i32,
+}
