@@ -24,7 +24,8 @@ fn etcd_3_4_is_refused_rolled_back_resumed_and_cleaned_up() {
 
     outage.corrupt(&[0, 2]);
     let original = outage.checksums("member");
-    user.expect(&["recover", "--yes"], 3, "--etcdutl etcd-v3.5");
+    // The image of etcd 3.4.23 has only etcdctl, which is enough.
+    user.expect(&["recover", "--dry-run"], 4, NO_LOSS);
     let from_backup = ["recover", "--yes", &tool, "--snapshot", &backup];
     user.expect(&from_backup, 3, "newer-data-exists");
     let bytes = fs::read(&backup).unwrap();

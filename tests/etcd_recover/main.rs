@@ -15,6 +15,7 @@ mod outage;
 mod platforms;
 mod rancher;
 mod random_mistakes;
+mod salvage;
 mod scenarios;
 
 use lab::Scenarios;
@@ -23,6 +24,10 @@ use lab::Scenarios;
 const SCENARIOS: &[(&str, bool, fn())] = &[
     ("stale-leader", true, scenarios::stale_leader),
     ("two-of-three", true, scenarios::two_of_three_gone_and_back),
+    ("corrupt-alone", true, salvage::corrupt_single_member),
+    ("salvage-failures", false, salvage::every_failure),
+    ("salvage-systemd", false, salvage::systemd),
+    ("salvage-kubeadm", false, salvage::kubeadm),
     ("nospace", false, scenarios::nospace_alarm),
     ("three-of-five", false, scenarios::three_of_five_gone),
     ("learner", false, scenarios::learner),

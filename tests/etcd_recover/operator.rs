@@ -66,7 +66,7 @@ impl Operator {
         output
     }
 
-    /// Runs a printed command in a shell, with more flags. `recover` also gets a restore tool.
+    /// Runs a printed command in a shell, with more flags.
     pub fn paste(&self, command: &str, flags: &[&str]) -> Output {
         let names = ["kubectl etcd-replace ", "kubectl-etcd_replace "];
         let words = names.iter().find_map(|name| command.strip_prefix(name));
@@ -75,11 +75,6 @@ impl Operator {
         shell
             .args(["-c", &format!(r#"{line} "$@""#), REPLACE])
             .args(flags);
-        shell.args(
-            words
-                .filter(|words| words.starts_with("recover "))
-                .map(|_| etcdutl()),
-        );
         if words.is_some() && !command.contains("-timeout") {
             shell.args(TIMEOUTS);
         }
@@ -92,7 +87,7 @@ impl Operator {
     #[track_caller]
     pub fn recover(&self, flags: &[&str]) -> Value {
         self.expect(
-            &[&["recover", "--yes", "-ojson", &etcdutl()], flags].concat(),
+            &[&["recover", "--yes", "-ojson"], flags].concat(),
             0,
             "recover-report",
         )
@@ -161,7 +156,7 @@ pub fn step(name: &str, done: bool) -> String {
     format!(r#""event":"{event}","step":"{name}""#)
 }
 
-/// The flag that supplies a restore tool, which etcd 3.4.23 lacks.
+/// The flag that supplies another restore tool than the member's own.
 pub fn etcdutl() -> String {
     let of = |release| EtcdBinaries::of(&release).unwrap().etcdutl;
     let path = of(EtcdRelease::default()).or_else(|| of(EtcdRelease::Trixie));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use base::shell::quote;
 use etcd_files::{
     AlarmKind, DbReport, FaultKind, FileFaultKind, FilesKind, FilesReport, Severity, Verdict,
     WalReport,
@@ -10,6 +11,9 @@ use etcd_files::{
 /// A plain restore of a snapshot or database loses the writes that are only in the WAL.
 const RECOVER: &str = "if the cluster has no quorum, keep these files and recover it from the data of \
                        all members: `kubectl etcd-replace recover`";
+
+const SALVAGE: &str = "if no member has a sound database, rebuild one from the damaged files: \
+                       `kubectl etcd-replace recover --dry-run --salvage`";
 
 /// What to do next, by what was found, one sentence each.
 pub fn next_steps(report: &FilesReport) -> Vec<String> {
@@ -109,6 +113,16 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
              `kubectl etcd-replace node NAME`",
     );
     step(RECOVER);
+    step(SALVAGE);
+    let path = match report.files {
+        FilesKind::DataDir => quote(&report.path).to_string(),
+        // The log holds the latest writes, so the whole directory is better than the database alone.
+        _ => "DATA_DIRECTORY".to_owned(),
+    };
+    step(&format!(
+        "to rebuild a snapshot for another restore tool, such as that of k3s, RKE2, Talos or k0s: \
+         `kubectl etcd-replace salvage {path} salvaged.db`"
+    ));
     let mut kinds = database.faults.iter().map(|fault| &fault.kind);
     if kinds.any(|kind| matches!(kind, FaultKind::Unreadable { .. })) {
         step("the disk reports I/O errors; check `dmesg` and `smartctl -a`, and replace it");
@@ -116,16 +130,6 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
         step(
             "before you reuse the node, check `dmesg` and `smartctl -a` for a power loss, a full or \
              failing disk, or memory errors",
-        );
-    }
-    if database
-        .older_state
-        .as_ref()
-        .is_some_and(|older| older.is_sound)
-    {
-        step(
-            "as a last resort, run `bbolt surgery revert-meta-page` on a copy to recover the intact \
-             state before the last commit; never let that copy rejoin the cluster",
         );
     }
 }

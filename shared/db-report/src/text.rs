@@ -339,7 +339,7 @@ fn show_place(fault: &Fault) -> Option<String> {
 }
 
 fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
-    heading(out, "data loss");
+    heading(out, "unreachable data");
     if let Some(content) = database
         .state
         .as_ref()
@@ -377,7 +377,11 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         );
     }
     if !lost.resources.is_empty() || !lost.other_keys.is_empty() {
-        line(out, 1, "lost:");
+        line(
+            out,
+            1,
+            "found only in those pages, where a salvage reads them:",
+        );
     }
     for resource in &lost.resources {
         let names: Vec<String> = resource

@@ -152,7 +152,7 @@ impl BenchDb {
     }
 }
 
-fn lab_etcd(release: &str) -> Result<EtcdBinaries, ShownError> {
+pub(super) fn lab_etcd(release: &str) -> Result<EtcdBinaries, ShownError> {
     let unknown = |error: lab::LabError| {
         ShownError::failed(format!("cannot get etcd {release}")).caused_by(error)
     };
@@ -234,7 +234,7 @@ fn status(etcdutl: &Path, db: &Path) -> Result<Measured, String> {
 }
 
 /// Memory of a process beyond the files it maps.
-fn anonymous_kib(pid: u32) -> u64 {
+pub(super) fn anonymous_kib(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let line = status
         .lines()

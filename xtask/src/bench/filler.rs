@@ -81,7 +81,7 @@ fn write_all(port: u16, bytes: u64) -> Result<(), String> {
             };
             let size = 1024 + (object.wrapping_mul(2_654_435_761) % 3072) as usize;
             let key = format!("/registry/pods/ns-{}/pod-{object}", object % 50);
-            let value = vec![(number % 251) as u8; size];
+            let value = vec![(number % 251 + 1) as u8; size];
             if !ops.is_empty() {
                 ops.push(',');
             }

@@ -12,6 +12,7 @@ mod kubeadm;
 mod logs;
 mod recover;
 mod replace;
+mod salvage;
 mod service;
 mod ssh;
 mod startup;
@@ -36,6 +37,8 @@ pub enum Bench {
     Ssh,
     /// `kubectl etcd-replace recover` beside `etcdutl snapshot restore` and two joins
     Recover(recover::BenchRecover),
+    /// `kubectl etcd-replace salvage` beside `etcdutl defrag`
+    Salvage(salvage::BenchSalvage),
     /// Replacing a systemd member over ssh, beside the same steps in a script
     Service(service::BenchService),
     /// `kubectl etcd-replace node` beside the same steps as etcdctl's and docker's commands
@@ -60,6 +63,7 @@ impl Bench {
             Self::Service(service) => service.run(printer),
             Self::Ssh => ssh::run(printer),
             Self::Recover(recover) => recover.run(printer),
+            Self::Salvage(salvage) => salvage.run(printer),
             Self::Replace(replace) => replace.run(printer),
             Self::Fleet => fleet::run(printer),
             Self::Kubeadm(kubeadm) => kubeadm.run(printer),

@@ -46,6 +46,8 @@ enum Target {
     Raftsnap,
     /// A complete data directory
     Datadir,
+    /// A salvage of a data directory
+    Salvage,
 }
 
 impl Target {

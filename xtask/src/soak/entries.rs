@@ -147,6 +147,27 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_RECOVER_SCENARIOS", "kubeadm")],
     },
     Entry {
+        name: "recover-salvage",
+        what: "a salvage of a single kubeadm control plane, of three systemd members, and of every way in which a single member fails to start",
+        cargo: RECOVER,
+        env: &[("ETCD_RECOVER_SCENARIOS", "salvage")],
+    },
+    Entry {
+        name: "salvage-damage",
+        what: "20 seeds of each kind of damage on etcd 3.4 and 3.5, salvaged and compared with the acknowledged writes",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_salvage",
+            "--",
+            "seeded",
+            "--nocapture",
+        ],
+        env: &[("ETCD_SALVAGE_SEEDS", "20")],
+    },
+    Entry {
         name: "recover-kills",
         what: "a recovery killed at every step and resumed, and one rolled back after the swap",
         cargo: RECOVER,

@@ -12,6 +12,7 @@ mod rehearse;
 mod remove;
 mod resume;
 mod rollback;
+mod salvage;
 mod snapshot;
 mod status;
 mod unfinished;
@@ -34,6 +35,8 @@ pub enum Command {
     /// Restore a cluster that has lost its quorum
     #[command(mut_args(recover::without_node_flags))]
     Recover(recover::RecoverArgs),
+    /// Rebuild a snapshot from damaged data directories, without a cluster
+    Salvage(salvage::SalvageArgs),
     /// Remove a member whose machine is gone, whose join failed, or that is no longer needed
     #[command(mut_args(crate::args::only(remove::FLAGS)))]
     Remove(remove::RemoveArgs),
@@ -78,6 +81,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
             Command::Recover(args) => recover::run(&args, printer).await,
+            Command::Salvage(args) => salvage::run(&args, printer).await,
             Command::Remove(args) => remove::run(&args, printer).await,
             Command::Defrag(args) => defrag::run(&args, printer).await,
             Command::Snapshot(args) => snapshot::run(&args, printer).await,

@@ -18,6 +18,8 @@ Examples:
   kubectl etcd-replace recover --dry-run --ssh ubuntu@10.0.0.1
   # Recover after two of three machines were destroyed
   kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --destroyed cp2 --destroyed cp3
+  # Rebuild a corrupt database when there is no healthy member and no backup
+  kubectl etcd-replace recover --salvage --ssh ubuntu@10.0.0.1
   # Restore a backup
   kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db";
 
@@ -51,10 +53,13 @@ pub struct RecoverArgs {
     /// State that this member's machine will never start with its old data again (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
-    /// Continue although a member has newer data than the source
+    /// Rebuild the database from damaged files if no sound one can be continued with the log
+    #[arg(long)]
+    pub salvage: bool,
+    /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
-    /// A Linux etcdutl binary (3.5.10 or later) on this machine, for nodes that have none
+    /// A Linux etcdutl binary on this machine, for nodes that have no restore tool
     #[arg(long, value_name = "FILE", value_parser = existing_file)]
     pub etcdutl: Option<PathBuf>,
     /// A Linux etcd binary of the cluster's version on this machine, if the node's own cannot be found
@@ -90,6 +95,7 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         source: args.source.clone(),
         snapshot: args.snapshot.clone(),
         destroyed: args.destroyed.clone(),
+        salvage: args.salvage,
         accept_data_loss: args.accept_data_loss,
         etcdutl: args.etcdutl.clone(),
         etcd_binary: args.etcd_binary.clone(),

@@ -117,6 +117,18 @@ fn recovery_is_advised_before_a_restore_of_a_members_database() {
 }
 
 #[test]
+fn a_damaged_data_directory_can_be_salvaged() {
+    let mut member = Member::new(18);
+    member.segment(0, (1, 20), None);
+    assert!(!steps(member.path()).contains("salvage"));
+    fs::write(member.path().join("member/snap/db"), [1; 16384]).unwrap();
+    let steps = steps(member.path());
+    let offline = format!("salvage {} salvaged.db`", member.path().display());
+    assert!(steps.contains(&offline), "{steps}");
+    assert!(steps.contains("recover --dry-run --salvage`"), "{steps}");
+}
+
+#[test]
 fn a_snapshot_without_its_end_is_not_taken_for_a_member_s_file_alone() {
     let dir = tempfile::tempdir().unwrap();
     for (name, is_said) in [("snapshot.db", true), ("db", false)] {

@@ -44,7 +44,13 @@ impl ClusterView<'_> {
 
     /// A recovery needs the nodes themselves, because the API server is down without a quorum.
     pub(crate) fn recover_command(&self) -> String {
-        let command = "kubectl etcd-replace recover --dry-run";
+        let is_all_damaged =
+            self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
+        // The flag takes effect only if no sound database and log are found after all.
+        let command = match is_all_damaged {
+            true => "kubectl etcd-replace recover --dry-run --salvage",
+            false => "kubectl etcd-replace recover --dry-run",
+        };
         let mut flags = self.observation.access.flags.iter();
         match self.observation.access.via {
             Via::Ssh | Via::Docker => self.commands().ours(command),

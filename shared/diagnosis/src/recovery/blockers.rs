@@ -158,6 +158,26 @@ impl Evidence {
         ))
     }
 
+    /// Why the salvaged data must not be restored without the user's consent.
+    pub fn lossy_salvage(&self) -> Option<Refusal> {
+        let salvage = self.salvage.as_ref()?;
+        let (id, sentence) = if !salvage.is_complete {
+            (
+                RefusalId::NoSource,
+                "the salvaged data may be incomplete: keys may be missing, and deleted objects may return",
+            )
+        } else if salvage.missing_revisions > 0 || salvage.leaves_out_writes {
+            (
+                RefusalId::NewerDataExists,
+                "the files show later writes that the salvage cannot recover",
+            )
+        } else {
+            return None;
+        };
+        let remedy = "if you have a backup, add `--snapshot FILE`, because a recent one and the log can give a complete result. To recover what was salvaged, add `--accept-data-loss`";
+        Some(Refusal::new(id, sentence, remedy))
+    }
+
     fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
             let name = self.requested.map(|member| &self.candidates[member].name);
@@ -184,12 +204,16 @@ impl Evidence {
                 "compare them with `kubectl etcd-health db DIRECTORY`, then choose one with `--source NAME`",
             ));
         }
+        if let Some(refusal) = self.lossy_salvage().filter(|_| !accepts_data_loss) {
+            return Some(refusal);
+        }
         let ahead = self.ahead_of(source);
         if ahead.is_empty() || accepts_data_loss {
             return None;
         }
         let unforced = Self {
             snapshot: None,
+            salvage: None,
             requested: None,
             ..self.clone()
         };

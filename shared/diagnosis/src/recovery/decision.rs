@@ -4,6 +4,7 @@
 
 use super::candidate::{Candidate, Database, Lineage, Log, Role};
 use super::loss::{Loss, Uncertainty};
+use super::survey::SalvageFacts;
 use crate::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
 use crate::view::quorum_size;
 
@@ -22,6 +23,8 @@ pub struct Evidence {
     pub earlier_revision: i64,
     /// The file given with `--snapshot`.
     pub snapshot: Option<Database>,
+    /// If there is one, it is the source.
+    pub salvage: Option<SalvageFacts>,
     /// The position in `candidates` of the member given with `--source`.
     pub requested: Option<usize>,
 }
@@ -40,6 +43,8 @@ pub enum BaseData {
     Member(usize),
     Snapshot,
     Empty,
+    /// Rebuilt from damaged files. The salvage replays a log by itself.
+    Salvaged,
 }
 
 impl Evidence {
@@ -47,6 +52,9 @@ impl Evidence {
     /// unless a database is further ahead.
     pub fn source(&self) -> Option<Source> {
         let alone = |base| Source { base, log: None };
+        if self.salvage.is_some() {
+            return Some(alone(BaseData::Salvaged));
+        }
         if self.snapshot.is_some() {
             return match self.requested {
                 Some(member) => self.replay_of(member),
@@ -73,6 +81,13 @@ impl Evidence {
             (Some((.., source)), _) => Some(source),
             (None, database) => database.map(|(member, _)| alone(BaseData::Member(member))),
         }
+    }
+
+    /// Whether a salvage may recover more than the files that are sound. It cannot choose between
+    /// histories, and is never better than the replay of the best log on a sound database.
+    pub fn may_gain_from_salvage(&self) -> bool {
+        let is_best = |source: Source| source.log.is_some() && self.ahead_of(source).is_empty();
+        !self.source().is_some_and(is_best) && (self.requested.is_some() || !self.is_split())
     }
 
     /// A learner's log is never replayed: etcd cannot make a learner the only member.
@@ -128,7 +143,7 @@ impl Evidence {
         let database = match source.base {
             BaseData::Member(member) => self.candidates[member].database,
             BaseData::Snapshot => self.snapshot,
-            BaseData::Empty => None,
+            BaseData::Empty | BaseData::Salvaged => None,
         };
         database.unwrap_or_default()
     }
@@ -144,6 +159,16 @@ impl Evidence {
     /// What is lost by restoring `source`. `replayed` is the revision that its replay reached,
     /// once that is known.
     pub fn loss(&self, source: Source, replayed: Option<i64>) -> Loss {
+        if let Some(salvage) = &self.salvage {
+            let behind = replayed.map_or(0, |revision| self.highest_revision() - revision);
+            return match salvage.missing_revisions.max(behind.max(0).unsigned_abs()) {
+                // A disk that has lost pages can have lost the end of the log as well.
+                0 => Loss::Unknown {
+                    reason: Uncertainty::Salvaged,
+                },
+                revisions => Loss::AtLeast { revisions },
+            };
+        }
         let revision = replayed.or(source.log.is_none().then(|| self.base(source).revision));
         if let Some(revision) = revision.filter(|revision| *revision < self.highest_revision()) {
             let revisions = self.highest_revision().abs_diff(revision);
@@ -183,7 +208,7 @@ impl Evidence {
                 owner if owner.is_database_verified => on_release(owner, INCONSISTENT_AFTER_CRASH),
                 owner => Some(Uncertainty::HistoriesUnverified(vec![owner.name.clone()])),
             },
-            BaseData::Snapshot | BaseData::Empty => None,
+            BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => None,
         };
         let only_voter = source.log.filter(|_| self.quorum() == 1);
         only_voter
@@ -229,6 +254,10 @@ impl Evidence {
         };
         self.names(|member| match end {
             _ if is_different(member) != is_source_different => member.has_own_writes,
+            _ if source.base == BaseData::Salvaged => self.salvage.iter().any(|salvage| {
+                member.last_committed_write > salvage.applied_index
+                    || databases_of(member).any(|db| db.applied_index > salvage.applied_index)
+            }),
             Some(end) => {
                 // Entries that only a learner has were never acknowledged.
                 let counts = member.role != Role::Learner

@@ -37,6 +37,7 @@ pub enum Uncertainty {
     NoFsync(Vec<String>),
     /// The release is known to lose writes in a crash, or it is unknown.
     UnsafeRelease(Vec<String>),
+    Salvaged,
 }
 
 impl fmt::Display for Loss {
@@ -60,6 +61,7 @@ impl fmt::Display for Uncertainty {
             Self::SnapshotOrigin => {
                 return f.write_str("a snapshot does not record which log it belongs to");
             }
+            Self::Salvaged => return f.write_str("the data was salvaged from damaged files"),
             Self::Forced => {
                 return f.write_str("a member was started with --force-new-cluster");
             }

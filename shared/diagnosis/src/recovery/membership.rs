@@ -24,7 +24,7 @@ pub(super) struct Membership<'s> {
     pub is_settled: bool,
     /// The logs of that history.
     logs: Vec<&'s WalHistory>,
-    /// The entries of the snapshot and of other histories of this cluster.
+    /// The entries of the snapshot, of a salvage and of other histories of this cluster.
     other_entries: Vec<&'s ListedMember>,
 }
 
@@ -96,6 +96,7 @@ impl<'s> Membership<'s> {
         membership.other_entries = others
             .chain(&survey.snapshot)
             .flat_map(|database| &database.members)
+            .chain(survey.salvage.iter().flat_map(|salvage| &salvage.members))
             .filter(|entry| !membership.removed.contains(&entry.id))
             .collect();
         membership

@@ -13,6 +13,8 @@ pub struct Survey<'a> {
     pub members: Vec<MemberFacts<'a>>,
     /// The file given with `--snapshot`.
     pub snapshot: Option<DatabaseFacts>,
+    /// What a salvage of the members' files is expected to give, if one was made.
+    pub salvage: Option<SalvageFacts>,
     /// The member list of a running member.
     pub live_list: Vec<ListedMember>,
     /// The position in `members` of the member given with `--source`.
@@ -81,6 +83,20 @@ pub struct DatabaseFacts {
     pub removed: Vec<MemberId>,
     /// The members that a CORRUPT alarm names. etcd names 0 if it cannot tell which one is wrong.
     pub corrupt: Vec<MemberId>,
+}
+
+/// The database that a salvage rebuilds.
+#[derive(Clone, Debug, Default)]
+pub struct SalvageFacts {
+    /// The last log entry that it contains.
+    pub applied_index: u64,
+    pub members: Vec<ListedMember>,
+    /// Whether a complete tree was found, and nothing contradicts it.
+    pub is_complete: bool,
+    /// A lower bound of the revisions on the pages that it lacks.
+    pub missing_revisions: u64,
+    /// Whether a log holds writes that it lacks.
+    pub leaves_out_writes: bool,
 }
 
 impl MemberFacts<'_> {

@@ -180,6 +180,32 @@ fn a_replay_that_falls_short_overrides_the_proof() {
 }
 
 #[test]
+fn a_salvage_is_a_last_resort_and_never_proves_that_nothing_is_missing() {
+    assert!(!cluster([member(2, 50, Some(40))]).may_gain_from_salvage());
+    let damaged = cluster([member(2, 50, None)]);
+    assert!(damaged.may_gain_from_salvage());
+    let salvaged = |is_complete, missing_revisions| Evidence {
+        salvage: Some(SalvageFacts {
+            applied_index: 50,
+            is_complete,
+            missing_revisions,
+            ..SalvageFacts::default()
+        }),
+        ..damaged.clone()
+    };
+    let reason = Uncertainty::Salvaged;
+    assert_eq!(loss(&salvaged(true, 0)), Loss::Unknown { reason });
+    assert_eq!(blocker(&salvaged(true, 0)), None);
+    assert_eq!(loss(&salvaged(true, 4)), Loss::AtLeast { revisions: 4 });
+    assert_eq!(
+        blocker(&salvaged(true, 4)),
+        Some(RefusalId::NewerDataExists)
+    );
+    assert_eq!(blocker(&salvaged(false, 0)), Some(RefusalId::NoSource));
+    assert!(salvaged(false, 4).blocker(true).is_none());
+}
+
+#[test]
 fn a_single_member_without_a_database_needs_its_full_history_or_a_snapshot() {
     let mut evidence = cluster([member(2, 50, None)]);
     assert_eq!(blocker(&evidence), Some(RefusalId::NoSource));

@@ -149,10 +149,10 @@ impl Recovery {
             .chain(&self.snapshot)
             .map(|report| report.file_bytes);
         let database = sizes.max().unwrap_or(0);
-        let files = source
-            .log
-            .iter()
-            .flat_map(|member| &self.members[*member].files.listing);
+        // A salvage replays at most one log, and the members' logs are of a similar size.
+        let salvaged = self.salvage.as_ref().map(|_| self.record.first);
+        let files = (source.log.or(salvaged).into_iter())
+            .flat_map(|member| &self.members[member].files.listing);
         let log: u64 = files
             .filter(|(name, _)| name.starts_with("wal/"))
             .map(|(_, file)| file.1.size_bytes)
@@ -189,12 +189,15 @@ impl Recovery {
 
     /// The replay has no TLS, so a client certificate cannot stand in for a password.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let replays = self.source.is_some_and(|source| source.log.is_some());
         let mut identities = self.databases().chain(&self.snapshot).filter_map(identity);
-        if replays
-            && self.context.cluster.settings().login.is_none()
-            && identities.any(|identity| identity.auth_is_enabled)
-        {
+        let needs_login = match self.salvage() {
+            Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
+            None => {
+                self.source.is_some_and(|source| source.log.is_some())
+                    && identities.any(|identity| identity.auth_is_enabled)
+            }
+        };
+        if needs_login && self.context.cluster.settings().login.is_none() {
             return refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 "etcd's authentication is enabled, and no user was given",

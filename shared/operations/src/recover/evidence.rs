@@ -32,6 +32,7 @@ impl Recovery {
         // Old etcd versions can leave a removed member's entry in the list.
         unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
         unknown.dedup_by(|a, b| a.peer_urls == b.peer_urls);
+        self.salvage = None;
         loop {
             let progress = self.context.progress("reading the members' files", Some(0));
             self.add_members(unknown.into_iter().map(record).collect())
@@ -41,7 +42,13 @@ impl Recovery {
                 Some(member.files.refresh(member.workspace.as_ref()?, &progress))
             }))
             .await?;
+            drop(progress);
             unknown = self.survey().unknown_members();
+            if unknown.is_empty() {
+                // The salvaged member list may be the only one that can be read.
+                self.read_salvage().await?;
+                unknown = self.survey().unknown_members();
+            }
             if unknown.is_empty() {
                 break;
             }
@@ -81,7 +88,10 @@ impl Recovery {
                 largest = largest.max(metadata.size_bytes);
             }
         }
-        let (directory, needed) = (&self.context.options.snapshot_dir(), copies + largest);
+        // The recovered snapshot and its bumped copy. A salvage also keeps that of the replay.
+        let snapshots = if self.record.choices.salvage { 3 } else { 2 };
+        let directory = &self.context.options.snapshot_dir();
+        let needed = copies + snapshots * largest;
         match free_bytes(directory).map_err(local_error(directory))? {
             Some(free) if free < needed => refuse(Refusal::new(
                 RefusalId::SnapshotNoRoom,
@@ -116,6 +126,7 @@ impl Recovery {
         Survey {
             members: self.members.iter().map(|m| self.facts(m)).collect(),
             snapshot: self.snapshot.as_ref().and_then(database_facts),
+            salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
@@ -252,18 +263,25 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     })
 }
 
-fn database_facts(report: &DbReport) -> Option<DatabaseFacts> {
-    let identity = identity(report)?;
-    let members = identity.members.iter().map(|member| ListedMember {
+pub(super) fn listed(member: &etcd_files::Member) -> ListedMember {
+    ListedMember {
         id: member.id.parse().unwrap_or_default(),
         name: member.name.clone(),
         peer_urls: member.peer_urls.clone(),
         client_urls: member.client_urls.clone(),
+        is_learner: member.is_learner,
+    }
+}
+
+fn database_facts(report: &DbReport) -> Option<DatabaseFacts> {
+    let identity = identity(report)?;
+    let members = identity.members.iter().map(|member| ListedMember {
         // Most 3.5 releases do not store a promotion in the member's own entry.
         is_learner: match &identity.conf_state {
             Some(state) => state.learners.contains(&member.id),
             None => member.is_learner,
         },
+        ..listed(member)
     });
     let removed = identity.removed_members.iter();
     let alarms = identity.alarms.iter();

@@ -23,6 +23,7 @@ mod record;
 mod report;
 mod restore;
 mod rollback;
+mod salvaging;
 mod steps;
 mod workspace;
 

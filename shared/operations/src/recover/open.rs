@@ -71,6 +71,7 @@ impl Recovery {
             is_resumed: context.has_begun(),
             members: Vec::new(),
             snapshot: None,
+            salvage: None,
             source: None,
             programs: Programs::default(),
             plan: Plan::default(),

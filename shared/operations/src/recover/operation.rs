@@ -12,6 +12,7 @@ use diagnosis::recovery::Source;
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use etcd_files::DbReport;
+use salvage::Salvage;
 
 use super::files::CopyDirectory;
 use super::member::Member;
@@ -29,6 +30,8 @@ pub struct Recovery {
     pub(super) copies: CopyDirectory,
     /// The check of `--snapshot`.
     pub(super) snapshot: Option<DbReport>,
+    /// With `--salvage`, unless the sound files are enough. A refusal waits for those that come first.
+    pub(super) salvage: Option<Result<Salvage, Refusal>>,
     pub(super) source: Option<Source>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
@@ -167,6 +170,9 @@ impl Step<Recovery> for Stage {
             Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
             Self::Stop => "Stop every reachable member and keep it from restarting.".to_owned(),
             Self::Choose => "Read the files again, and check the source.".to_owned(),
+            Self::Replay if recovery.salvage.is_some() => {
+                "Rebuild the database, replay the log on it, verify the result, and save it as a snapshot on this machine.".to_owned()
+            }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
             Self::Restore => {
                 "Restore it with a new cluster id and a bumped, compacted revision.".to_owned()

@@ -17,6 +17,7 @@ use super::distributions;
 use super::files::{identity, sound};
 use super::member::Member;
 use super::programs::{Needs, Programs};
+use super::record::Salvaged;
 
 /// What a recovery would do.
 #[derive(Debug, Default)]
@@ -27,6 +28,7 @@ pub(crate) struct Plan {
     pub source: Option<String>,
     /// The expected result. It is worked out again once the members are stopped.
     pub loss: Option<Loss>,
+    pub salvage: Option<Salvaged>,
     /// The members of the new cluster, in the order in which they start.
     pub members: Vec<String>,
     pub has_cluster_api: bool,
@@ -72,6 +74,7 @@ impl Recovery {
         // Starting intact members needs none of the things that a recovery needs from the nodes.
         self.check_is_needed(&evidence)?;
         self.check_nodes()?;
+        plan.salvage = self.expected_salvage()?;
         // The flags that these refusals suggest must not be offered while the cluster is running.
         let source = match self.choose(&evidence) {
             Err(failure) if !is_about_unreached(&failure) => return Err(failure),
@@ -96,6 +99,7 @@ impl Recovery {
             .flat_map(|member| &member.record.target.peer_urls);
         let peers_use_tls = urls.all(|url| url.starts_with("https://"));
         let needs = Needs {
+            replays: source.log.is_some() || source.base != BaseData::Snapshot,
             peers_use_tls,
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
         };
@@ -138,6 +142,7 @@ impl Recovery {
                 "add `--ssh USER@HOST`, or `--docker-host URL` for each node",
             ));
         }
+        let blocker = self.with_salvage_advice(blocker, evidence);
         if let Some(refusal) = self.foreign_database().or(blocker) {
             return refuse(refusal);
         }
@@ -218,6 +223,7 @@ impl Recovery {
             BaseData::Member(member) => format!("the database of {}", self.members[member].name()),
             BaseData::Snapshot => "the snapshot file".to_owned(),
             BaseData::Empty => "an empty database".to_owned(),
+            BaseData::Salvaged => "a database that is salvaged from the files".to_owned(),
         };
         match source.log {
             Some(member) => format!(

@@ -41,6 +41,8 @@ pub(crate) struct Programs {
 /// What the replay requires of the node and its etcd.
 #[derive(Clone, Copy)]
 pub(crate) struct Needs {
+    /// False only if a snapshot is restored alone.
+    pub replays: bool,
     pub peers_use_tls: bool,
     /// Whether the replayed part of the log adds a learner.
     pub replays_a_learner: bool,
@@ -110,7 +112,7 @@ impl Programs {
             restore: restore_tool(member, choices).await?,
             ..Self::default()
         };
-        if choices.snapshot.is_none() || choices.source.is_some() {
+        if needs.replays {
             let (node, workspace) = member.reached()?;
             programs.etcd = server(member, choices, needs).await?;
             let help = programs.etcd.ask(workspace, &["--help"]).await?;
@@ -153,7 +155,8 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Fai
         let help = program
             .ask(workspace, &["snapshot", "restore", "--help"])
             .await?;
-        if help.contains("--bump-revision") {
+        // From 3.6, etcdctl cannot restore.
+        if help.contains("--initial-cluster-token") {
             let version = version_in(&program.ask(workspace, &["version"]).await?);
             if can_restore_for(version, member.version) {
                 return Ok(program);
@@ -163,19 +166,19 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Fai
     let place = &node.view.place;
     let sentence = match &choices.etcdutl {
         Some(path) => format!(
-            "\"{}\" does not run on the node of {}, does not support `--bump-revision`, or is older than that member's etcd",
+            "\"{}\" does not run on the node of {}, cannot restore a snapshot, or is older than that member's etcd",
             path.display(),
             member.name()
         ),
         None => format!(
-            "{place} has no etcdutl or etcdctl of its own version that supports `--bump-revision`"
+            "{place} has no etcdutl or etcdctl of its own version that can restore a snapshot"
         ),
     };
     // The etcdutl of 3.5 also restores the snapshots of 3.4.
     let version = node
         .view
         .etcd_version
-        .filter(|version| *version >= Version::new(3, 5, 10));
+        .filter(|version| *version >= Version::new(3, 5, 0));
     refuse(download(
         sentence,
         version.unwrap_or(Version::new(3, 5, 30)),

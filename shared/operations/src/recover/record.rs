@@ -21,6 +21,8 @@ pub struct Choices {
     pub source: Option<String>,
     pub snapshot: Option<PathBuf>,
     pub destroyed: Vec<String>,
+    #[serde(default)]
+    pub salvage: bool,
     pub accept_data_loss: bool,
     pub etcdutl: Option<PathBuf>,
     pub etcd_binary: Option<PathBuf>,
@@ -64,6 +66,17 @@ pub(crate) struct RecoveredData {
     /// Its revision before the bump.
     pub revision: i64,
     pub loss: Loss,
+    #[serde(default)]
+    pub salvage: Option<Salvaged>,
+}
+
+/// The result of a salvage or, in a plan, the expected result.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Salvaged {
+    #[serde(flatten)]
+    pub summary: salvage::Summary,
+    /// The keys to review, on this machine.
+    pub review_file: Option<PathBuf>,
 }
 
 impl Record {

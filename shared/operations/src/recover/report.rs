@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::Recovery;
 use super::member::Member;
+use super::record::Salvaged;
 
 impl Recovery {
     pub(super) fn describe_plan(&self) -> Summary {
@@ -42,7 +43,11 @@ impl Recovery {
             cluster_id: plan.cluster_id,
             title,
             confirmation: cluster.unwrap_or_else(|| "recover".to_owned()),
-            facts: source.into_iter().chain(result).collect(),
+            facts: (source
+                .into_iter()
+                .chain(plan.salvage.iter().flat_map(facts))
+                .chain(result))
+            .collect(),
             table: Table {
                 columns: &[
                     "MEMBER", "ROLE", "STATE", "TERM", "INDEX", "REVISION", "FILES",
@@ -53,6 +58,7 @@ impl Recovery {
                 "candidates": plan.candidates,
                 "source": plan.source,
                 "loss": plan.loss,
+                "salvage": plan.salvage,
                 "members": plan.members,
             }),
             notes: problems
@@ -106,7 +112,7 @@ impl Recovery {
                 counted(members.len() as u64, "member")
             ),
             result: members.join(", "),
-            facts: vec![
+            facts: (data.salvage.iter().flat_map(facts).chain([
                 ("result", loss(&data.loss)),
                 ("source", data.source.clone()),
                 ("revision", format!("{} before the bump", data.revision)),
@@ -115,12 +121,14 @@ impl Recovery {
                     "old data",
                     format!("{} in each member's data directory", self.old_data()),
                 ),
-            ],
+            ]))
+            .collect(),
             details: json!({
                 "cluster_id": cluster_id,
                 "source": data.source,
                 "revision": data.revision,
                 "loss": data.loss,
+                "salvage": data.salvage,
                 "members": members,
                 "left_out": left_out,
                 "old_data": self.old_data(),
@@ -134,6 +142,21 @@ impl Recovery {
             )
         })
     }
+}
+
+fn facts(
+    Salvaged {
+        summary,
+        review_file,
+    }: &Salvaged,
+) -> [(&'static str, String); 2] {
+    let mut claims = summary.claims();
+    claims.extend(review_file.iter().map(|file| summary.review_advice(file)));
+    let resources = summary.resources.iter();
+    let keys: Vec<_> = resources
+        .map(|row| format!("{} {}", row.keys, row.resource))
+        .collect();
+    [("salvage", claims.join(" ")), ("keys", keys.join(", "))]
 }
 
 fn row(member: &Candidate) -> Vec<String> {

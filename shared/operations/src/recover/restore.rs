@@ -13,14 +13,13 @@ use diagnosis::model::{ClusterId, ProbeErrorKind};
 use diagnosis::recovery::{BaseData, Database, REVISION_BUMP, Source};
 use etcd_files::ChangeKind;
 use node::{fatal_line, log_message};
+use salvage::{REPLAY_FLAGS, REPLAY_SOCKET, write_bumped};
 
 use super::Recovery;
-use super::files::{self, local_error};
+use super::files::{self, blocking, local_error};
 use super::record::RecoveredData;
 use super::workspace::Workspace;
 
-/// etcd 3.4 only accepts a socket name of the form HOST:PORT, in its working directory.
-const SOCKET: &str = "client:0";
 const CHECKSUM_BYTES: u64 = 32;
 /// The new member directory, below the scratch directory.
 pub(crate) const RESTORED: &str = "restored/member";
@@ -158,23 +157,12 @@ impl Recovery {
     }
 
     /// Runs etcd alone on the staged copy and saves its snapshot. Returns the revision.
-    async fn replay(&self, end: u64, snapshot: &Path) -> Result<i64, ShownError> {
+    pub(super) async fn replay(&self, end: u64, snapshot: &Path) -> Result<i64, ShownError> {
         let (_, workspace) = self.first().reached()?;
-        let fixed = [
-            &format!("--data-dir={}", workspace.scratch),
-            &format!("--listen-client-urls=unix://{SOCKET}"),
-            &format!("--advertise-client-urls=unix://{SOCKET}"),
-            "--listen-peer-urls=unix://peer:0",
-            "--force-new-cluster",
-            "--enable-grpc-gateway=false",
-            "--quota-backend-bytes=-1",
-            "--heartbeat-interval=20",
-            "--election-timeout=200",
-            "--logger=zap",
-            "--log-level=error",
-        ];
+        let data_dir = format!("--data-dir={}", workspace.scratch);
         let flags = self.programs.etcd_flags.iter().map(String::as_str);
-        let arguments: Vec<_> = fixed.into_iter().chain(flags).collect();
+        let arguments: Vec<_> =
+            (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
         let save = async {
             let client = self.replayed_client(workspace, end).await?;
             Ok(self.save_snapshot(&client, snapshot).await?.revision)
@@ -200,7 +188,7 @@ impl Recovery {
         };
         let socket = UnixSocket(
             Arc::clone(&workspace.machine),
-            format!("{directory}/{SOCKET}"),
+            format!("{directory}/{REPLAY_SOCKET}"),
         );
         let timeout = Duration::from_secs(30);
         // The socket has no TLS. This setting only avoids loading the system's certificates.
@@ -233,29 +221,41 @@ impl Recovery {
         }
     }
 
+    /// Returns a copy of the snapshot with a bumped, compacted revision. The restore tools before
+    /// etcd 3.4.27 and 3.5.10 cannot write those marks themselves.
+    async fn bump(&self, data: &RecoveredData) -> Result<PathBuf, ShownError> {
+        // Clients may have seen the revision of a damaged database, unless that number is garbage.
+        let revisions = self.databases().filter_map(files::revision);
+        let highest = revisions
+            .filter(|revision| *revision < 1 << 50)
+            .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
+            .fold(self.record.highest_revision.max(data.revision), i64::max);
+        let (from, to) = (data.snapshot.clone(), self.copies.path.join("bumped.db"));
+        let progress = self.context.progress("bumping the revision", Some(0));
+        blocking(move || {
+            let watch = db_report::follow(&progress);
+            write_bumped(&from, &to, highest + REVISION_BUMP, &watch)?;
+            Ok(to)
+        })
+        .await
+    }
+
     /// Restores the snapshot as a cluster of one member, and returns its id.
     pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
         let workspace = self.empty_scratch().await?;
-        let size = std::fs::metadata(&data.snapshot)
-            .map_err(local_error(&data.snapshot))?
+        let bumped = self.bump(data).await?;
+        let size = std::fs::metadata(&bumped)
+            .map_err(local_error(&bumped))?
             .len();
         let snapshot = workspace.scratch_path("snapshot.db");
         let progress = self.context.progress("sending the snapshot", Some(size));
         workspace
-            .upload(&data.snapshot, size, &snapshot, &progress)
+            .upload(&bumped, size, &snapshot, &progress)
             .await?;
         drop(progress);
+        std::fs::remove_file(&bumped).map_err(local_error(&bumped))?;
 
         let _progress = self.context.progress("restoring the snapshot", None);
-        // Clients may have seen the revision of a damaged database, unless that number is garbage.
-        let revisions = self
-            .databases()
-            .filter_map(files::revision)
-            .filter(|revision| *revision < 1 << 50);
-        let highest = revisions.fold(self.record.highest_revision, i64::max);
-        let is_bare_database = self
-            .source
-            .is_some_and(|source| source.log.is_none() && source.base != BaseData::Snapshot);
         let target = &self.first().record.target;
         let arguments = [
             "snapshot",
@@ -273,12 +273,6 @@ impl Recovery {
                 "--initial-cluster-token=recovered-{}",
                 self.context.holder.token
             ),
-            &format!(
-                "--bump-revision={}",
-                REVISION_BUMP + (highest - data.revision).max(0)
-            ),
-            "--mark-compacted",
-            &format!("--skip-hash-check={is_bare_database}"),
         ];
         let restore = self
             .programs
@@ -301,7 +295,7 @@ impl Recovery {
         ))
     }
 
-    async fn empty_scratch(&self) -> Result<&Workspace, ShownError> {
+    pub(super) async fn empty_scratch(&self) -> Result<&Workspace, ShownError> {
         let (_, workspace) = self.first().reached()?;
         workspace.remove_scratch().await?;
         workspace.helper(&["mkdir", &workspace.scratch]).await?;

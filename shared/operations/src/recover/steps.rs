@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cluster::etcd::EtcdClient;
 use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::{Database, Loss};
+use diagnosis::recovery::{BaseData, Database, Loss};
 use engine::journal::{Event, Journal, definition_in};
 use engine::{Failure, StepId, refuse};
 use futures_util::future::join_all;
@@ -103,9 +103,18 @@ impl Recovery {
     }
 
     pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
-        let evidence = self.evidence()?;
+        let mut evidence = self.evidence()?;
         let source = self.choose(&evidence)?;
-        let (snapshot, revision) = self.materialize(source).await?;
+        let (snapshot, revision, salvage) = match source.base {
+            BaseData::Salvaged => {
+                let (snapshot, salvaged) = self.run_salvage(&mut evidence).await?;
+                (snapshot, salvaged.summary.revision, Some(salvaged))
+            }
+            _ => {
+                let (snapshot, revision) = self.materialize(source).await?;
+                (snapshot, revision, None)
+            }
+        };
         let loss = evidence.loss(source, Some(revision));
         let is_agreed = match loss {
             Loss::None => true,
@@ -125,6 +134,7 @@ impl Recovery {
             snapshot,
             revision,
             loss,
+            salvage,
         });
         Ok(())
     }

@@ -245,7 +245,7 @@ impl Machine for SimulatedNode {
 
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
         let stdout = match *arguments {
-            ["exec", .., "--help"] => "--bump-revision",
+            ["exec", .., "--help"] => "--initial-cluster-token",
             ["exec", .., "version"] => "etcdutl version: 3.5.30",
             ["data-end" | "mkdir" | "like", ..] => "",
             _ => self

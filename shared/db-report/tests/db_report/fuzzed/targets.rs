@@ -4,9 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use db_report::{
-    CheckOptions, FilesReport, InspectOptions, SnapshotVerifier, check_source, inspect,
+    CheckOptions, FilesReport, InspectOptions, SnapshotVerifier, check_file, check_source, inspect,
     wal_identity_of,
 };
+use salvage::{Replay, STAGED_DATABASE, Salvage};
 
 use super::{demands, mend};
 
@@ -14,12 +15,13 @@ use super::{demands, mend};
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All of them; `fuzz/fuzz_targets` has one file for each.
-pub const TARGETS: [Target; 5] = [
+pub const TARGETS: [Target; 6] = [
     ("db", database),
     ("snapshot", snapshot),
     ("wal", wal),
     ("raftsnap", raft_snapshot),
-    ("datadir", data_dir),
+    ("datadir", |bytes| data_dir(bytes, |path| drop(look(path)))),
+    ("salvage", |bytes| data_dir(bytes, rebuild)),
 ];
 
 const SEGMENT: &str = "0000000000000000-0000000000000000.wal";
@@ -76,7 +78,7 @@ fn raft_snapshot(bytes: &[u8]) {
 }
 
 /// A whole data dir, of pieces `[kind, length of two bytes, content]`.
-fn data_dir(bytes: &[u8]) {
+fn data_dir(bytes: &[u8], visit: fn(&Path)) {
     for is_mended in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let (snap, wal) = (
@@ -115,7 +117,31 @@ fn data_dir(bytes: &[u8]) {
             // Not every name is one.
             let _ = fs::write(path, content);
         }
-        look(dir.path());
+        visit(dir.path());
+    }
+}
+
+/// Whatever a salvage reads, the databases that it writes must be sound.
+fn rebuild(path: &Path) {
+    let assert_sound = |path: &Path| {
+        let report = check_file(path, options(1), &|_| ()).unwrap();
+        assert!(report.can_be_restored_from, "{:?}", report.faults);
+    };
+    let output = tempfile::tempdir().unwrap();
+    for replay in [Replay::Possible, Replay::Impossible] {
+        // A refusal is an answer too.
+        let Ok(mut salvage) = Salvage::read(&[path.to_owned()], replay, &|_| ()) else {
+            continue;
+        };
+        if salvage.needs_replay() {
+            salvage.stage(output.path(), &|_| ()).unwrap();
+            assert_sound(&output.path().join(STAGED_DATABASE));
+        } else {
+            let snapshot = output.path().join("snapshot.db");
+            salvage.finish(None, &snapshot, Some(1), &|_| ()).unwrap();
+            assert_sound(&snapshot);
+        }
+        salvage.retry();
     }
 }
 

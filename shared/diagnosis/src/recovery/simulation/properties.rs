@@ -57,7 +57,7 @@ impl Incident {
     fn restored(&self, source: Source) -> BTreeSet<Write> {
         let (mut writes, applied) = match source.base {
             BaseData::Member(member) => (self.disk(member).keys(), self.disk(member).applied),
-            BaseData::Snapshot | BaseData::Empty => (Vec::new(), 0),
+            BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => (Vec::new(), 0),
         };
         if let Some(member) = source.log {
             let (history, _) = self.readings[member].log.as_ref().unwrap();

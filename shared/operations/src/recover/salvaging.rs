@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `--salvage`: rebuilds the source from the copies of damaged files.
+
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+use base::shell::quote;
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::recovery::{Evidence, Lineage, SalvageFacts};
+use engine::{Failure, refuse};
+use salvage::{Case, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageError, Summary, Watch};
+
+use super::Recovery;
+use super::evidence::listed;
+use super::files::{blocking, local_error, sound};
+use super::record::Salvaged;
+
+impl Recovery {
+    pub(super) fn salvage(&self) -> Option<&Salvage> {
+        self.salvage.as_ref()?.as_ref().ok()
+    }
+
+    /// Searches the copies, if that was asked for and the sound files are not enough.
+    pub(super) async fn read_salvage(&mut self) -> Result<(), ShownError> {
+        self.salvage = None;
+        if !self.record.choices.salvage {
+            return Ok(());
+        }
+        let evidence = self.evidence()?;
+        let paths = self.salvage_inputs(&evidence);
+        if paths.is_empty() {
+            return Ok(());
+        }
+        let read = move |watch: Watch<'_>| Ok(Salvage::read(&paths, Replay::Possible, watch));
+        self.salvage = Some(match self.salvaging(read).await? {
+            Ok(salvage) => Ok(salvage),
+            Err(error) => Err(refusal_of(error)?),
+        });
+        Ok(())
+    }
+
+    /// The copies of the source's history, and the backup. Empty if a salvage has nothing to gain.
+    fn salvage_inputs(&self, evidence: &Evidence) -> Vec<PathBuf> {
+        let members = self.members.iter().zip(&evidence.candidates).enumerate();
+        let members = members.filter(|(position, (member, candidate))| {
+            evidence.may_gain_from_salvage()
+                && member.files.report.is_some()
+                && candidate.history != Lineage::Different
+                && evidence.requested.is_none_or(|only| only == *position)
+        });
+        let mut paths = Vec::new();
+        for (_, (member, candidate)) in members {
+            let files = &member.files;
+            // A CORRUPT alarm disqualifies a database whose pages look sound.
+            if files.database().and_then(sound).is_none() || candidate.database.is_some() {
+                paths.push(files.directory.clone());
+            } else if files.log_owner().is_some() {
+                paths.push(files.directory.join("wal"));
+            }
+        }
+        if !paths.is_empty() {
+            paths.extend(self.record.choices.snapshot.clone());
+        }
+        paths
+    }
+
+    pub(super) fn salvage_facts(&self) -> Option<SalvageFacts> {
+        let salvage = self.salvage()?;
+        Some(facts(salvage, &salvage.summary()))
+    }
+
+    pub(super) fn expected_salvage(&self) -> Result<Option<Salvaged>, ShownError> {
+        let salvage = self.salvage();
+        (salvage.map(|salvage| self.with_review(salvage, salvage.summary()))).transpose()
+    }
+
+    fn with_review(&self, salvage: &Salvage, summary: Summary) -> Result<Salvaged, ShownError> {
+        let path = self.snapshot_path("").with_extension("review.txt");
+        let review_file = (summary.keys_to_review > 0).then_some(path);
+        if let Some(path) = &review_file {
+            salvage.write_review(path)?;
+        }
+        Ok(Salvaged {
+            summary,
+            review_file,
+        })
+    }
+
+    /// Replaces a refusal of the source by the reason that the salvage failed, or adds the command
+    /// that tries one.
+    pub(super) fn with_salvage_advice(
+        &self,
+        blocker: Option<Refusal>,
+        evidence: &Evidence,
+    ) -> Option<Refusal> {
+        let is_about_source = |refusal: &Refusal| {
+            matches!(refusal.id, RefusalId::NoSource | RefusalId::NewerDataExists)
+        };
+        let choices = &self.record.choices;
+        match (&self.salvage, blocker) {
+            (_, Some(other)) if !is_about_source(&other) => Some(other),
+            (Some(Err(refusal)), _) => Some(refusal.clone()),
+            (None, Some(refusal))
+                if choices.snapshot.is_none() && !self.salvage_inputs(evidence).is_empty() =>
+            {
+                let source = choices.source.iter().map(|name| ("source", name));
+                let flags = source.chain(choices.destroyed.iter().map(|name| ("destroyed", name)));
+                let command = flags.fold(
+                    "recover --dry-run --salvage".to_owned(),
+                    |command, (flag, name)| format!("{command} --{flag} {}", quote(name)),
+                );
+                let remedy = format!(
+                    "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
+                    refusal.remedy
+                );
+                let command = self.context.options.command(&command);
+                Some(Refusal { remedy, ..refusal }.with([command]))
+            }
+            (_, blocker) => blocker,
+        }
+    }
+
+    /// Writes the salvaged snapshot on this machine, and updates `evidence` with the verified result.
+    pub(super) async fn run_salvage(
+        &mut self,
+        evidence: &mut Evidence,
+    ) -> Result<(PathBuf, Salvaged), Failure> {
+        let Some(Ok(salvage)) = self.salvage.take() else {
+            return Err(Failure::failed("there is no data to salvage"));
+        };
+        let accepts_data_loss = self.record.choices.accept_data_loss;
+        let draft = self.copies.path.join("salvaged.db");
+        let (mut salvage, mut summary) = self.attempt(salvage, &draft).await?;
+        if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
+            (salvage, summary) = self.attempt(salvage, &draft).await?;
+        }
+        evidence.salvage = Some(facts(&salvage, &summary));
+        if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
+            let sentence = format!("{}. {}", refusal.sentence, summary.claims().join(" "));
+            return refuse(Refusal {
+                sentence: sentence.trim_end_matches('.').to_owned(),
+                ..refusal
+            });
+        }
+        let path = self.snapshot_path("");
+        std::fs::rename(&draft, &path).map_err(local_error(&path))?;
+        Ok((path, self.with_review(&salvage, summary)?))
+    }
+
+    /// Replays the log with the first member's etcd, and writes the result to `draft`.
+    async fn attempt(
+        &self,
+        mut salvage: Salvage,
+        draft: &Path,
+    ) -> Result<(Salvage, Summary), ShownError> {
+        let replayed = salvage.needs_replay();
+        let replayed = replayed.then(|| self.copies.path.join("replayed.db"));
+        if let Some(replayed) = &replayed {
+            let local = self.copies.path.join("staged");
+            let directory = local.clone();
+            let stage = move |watch: Watch<'_>| Ok((salvage.stage(&directory, watch)?, salvage));
+            let end;
+            (end, salvage) = self.salvaging(stage).await?;
+            self.upload_staged(&local).await?;
+            std::fs::remove_dir_all(&local).map_err(local_error(&local))?;
+            self.replay(end, replayed).await?;
+        }
+        let draft = draft.to_owned();
+        self.salvaging(move |watch| {
+            let summary = salvage.finish(replayed.as_deref(), &draft, None, watch)?;
+            Ok((salvage, summary))
+        })
+        .await
+    }
+
+    async fn upload_staged(&self, local: &Path) -> Result<(), ShownError> {
+        let workspace = self.empty_scratch().await?;
+        for directory in ["member", "member/snap", "member/wal"] {
+            let directory = workspace.scratch_path(directory);
+            workspace.helper(&["mkdir", &directory]).await?;
+        }
+        let progress = self
+            .context
+            .progress("sending the rebuilt database", Some(0));
+        for name in [STAGED_DATABASE, STAGED_LOG] {
+            let (from, to) = (local.join(name), workspace.scratch_path(name));
+            let size = std::fs::metadata(&from).map_err(local_error(&from))?.len();
+            progress.inc_length(size);
+            workspace.upload(&from, size, &to, &progress).await?;
+        }
+        Ok(())
+    }
+
+    async fn salvaging<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(Watch<'_>) -> Result<T, SalvageError> + Send + 'static,
+    ) -> Result<T, ShownError> {
+        let progress = self.context.progress("salvaging", Some(0));
+        blocking(move || Ok(work(&db_report::follow(&progress))?)).await
+    }
+}
+
+fn facts(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
+    SalvageFacts {
+        applied_index: salvage.last_index(),
+        members: salvage.members().iter().map(listed).collect(),
+        is_complete: summary.case == Case::Complete,
+        missing_revisions: summary.missing_revisions,
+        leaves_out_writes: summary.writes_left_out > 0,
+    }
+}
+
+/// The paths in the salvage's own messages are those of temporary copies.
+fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
+    match error {
+        SalvageError::DifferentClusters { .. } => Ok(Refusal::new(
+            RefusalId::ClustersDiffer,
+            "the files to salvage belong to different clusters, or record different histories",
+            "salvage the files of one member with `--source NAME`, and use only a snapshot of this cluster",
+        )),
+        SalvageError::AuthUnreadable | SalvageError::NoRecords => Ok(Refusal::new(
+            RefusalId::NoSource,
+            error.to_string(),
+            "add a backup with `--snapshot FILE`. Without `--salvage`, that backup is restored alone",
+        )),
+        error => Err(error.into()),
+    }
+}

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use etcd_files::format::{
+    BranchElement, BucketHeader, LeafElement, PageHeader, PageKind, USUAL_PAGE_BYTES, Window,
+    read_metas,
+};
+use etcd_files::{FileSource, Meta, Source as _};
+
+/// No real tree is this deep, but a damaged one can contain a cycle.
+const MAX_DEPTH: usize = 32;
+/// The most bytes that are read as one page, whose header may be wrong.
+const MAX_NODE_BYTES: u64 = 256 << 20;
+
+/// The keys and values of a small bucket.
+pub(crate) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
+
+type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
+
+/// A bbolt file, or a snapshot of one.
+pub(crate) struct Bolt {
+    pub source: FileSource,
+    pub page_bytes: u64,
+    /// The newest valid meta page.
+    pub meta: Option<Meta>,
+}
+
+impl Bolt {
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let source = FileSource::open(path)?;
+        let metas = read_metas(&source).into_iter().flatten();
+        let meta = metas.max_by_key(|meta| meta.txid);
+        Ok(Self {
+            page_bytes: meta.map_or(USUAL_PAGE_BYTES, |meta| meta.page_size).into(),
+            source,
+            meta,
+        })
+    }
+
+    /// The buckets of the last transaction by name, each with the value that describes it.
+    pub fn buckets(&self) -> io::Result<Pairs> {
+        let meta = self.meta.ok_or_else(|| damaged(0))?;
+        self.buckets_at(meta.root.root)
+    }
+
+    /// The same for the list of buckets whose root is `page`.
+    pub fn buckets_at(&self, page: u64) -> io::Result<Pairs> {
+        self.pairs(&[page.to_le_bytes(), [0; 8]].concat())
+    }
+
+    pub fn pairs(&self, bucket: &[u8]) -> io::Result<Pairs> {
+        let mut pairs = Pairs::new();
+        self.visit(bucket, &mut |key, value| {
+            pairs.insert(key.to_vec(), value.to_vec());
+            Ok(())
+        })?;
+        Ok(pairs)
+    }
+
+    /// Visits the keys and values of a bucket in order, and fails at any damage.
+    pub fn visit(&self, bucket: &[u8], visit: Visit<'_>) -> io::Result<()> {
+        let mut walk = Walk {
+            window: Window::new(&self.source),
+            page_bytes: self.page_bytes,
+            bytes_left: self.source.len(),
+            last_key: Vec::new(),
+            visit,
+        };
+        match BucketHeader::parse(bucket).ok_or_else(|| damaged(0))?.root {
+            0 => {
+                let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
+                visit_leaf(0, inline, &mut walk.last_key, walk.visit)
+            }
+            root => walk.page(root, 0),
+        }
+    }
+}
+
+struct Walk<'a> {
+    window: Window<'a>,
+    page_bytes: u64,
+    /// The pages of a tree do not overlap, so a walk that reads more than the file has gone wrong.
+    bytes_left: u64,
+    last_key: Vec<u8>,
+    visit: Visit<'a>,
+}
+
+impl Walk<'_> {
+    fn page(&mut self, page: u64, depth: usize) -> io::Result<()> {
+        let offset = page.saturating_mul(self.page_bytes);
+        let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
+        let header = header.filter(|header| header.id == page && depth < MAX_DEPTH);
+        let header = header.ok_or_else(|| damaged(page))?;
+        let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
+        if bytes > self.bytes_left.min(MAX_NODE_BYTES) {
+            return Err(damaged(page));
+        }
+        self.bytes_left -= bytes;
+        let node = self.window.read(offset, bytes as usize)?;
+        if header.kind() != PageKind::Branch {
+            return visit_leaf(page, node, &mut self.last_key, self.visit);
+        }
+        let children = (0..header.count).map(|index| BranchElement::parse(node, index));
+        let children: Option<Vec<_>> = children.collect();
+        for element in children.ok_or_else(|| damaged(page))? {
+            self.page(element.child, depth + 1)?;
+        }
+        Ok(())
+    }
+}
+
+fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) -> io::Result<()> {
+    let header = PageHeader::parse(node).filter(|header| header.kind() == PageKind::Leaf);
+    let mut end = 0;
+    for index in 0..header.ok_or_else(|| damaged(page))?.count {
+        let element = LeafElement::parse(node, index).filter(|element| element.key_at >= end);
+        let element = element.ok_or_else(|| damaged(page))?;
+        let record = element.record(node).ok_or_else(|| damaged(page))?;
+        let (key, value) = record.split_at(element.key_bytes as usize);
+        if key <= last_key.as_slice() {
+            return Err(damaged(page));
+        }
+        key.clone_into(last_key);
+        end = element.end();
+        visit(key, value)?;
+    }
+    Ok(())
+}
+
+fn damaged(page: u64) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("page {page} is damaged"),
+    )
+}

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
+
+use etcd_files::Meta;
+use etcd_files::format::{
+    BucketHeader, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader, PageKind,
+    USUAL_PAGE_BYTES,
+};
+
+use super::read::Pairs;
+
+const PAGE_BYTES: usize = USUAL_PAGE_BYTES as usize;
+/// bbolt keeps a bucket up to this size inside its parent.
+const MAX_INLINE_BYTES: usize = PAGE_BYTES / 4;
+/// bbolt panics when it rebalances below a branch with a single child.
+const MIN_ELEMENTS: usize = 2;
+
+/// The first key of a page, and its number.
+type Child = (Vec<u8>, u64);
+
+/// Writes a new bbolt file from start to end.
+pub(crate) struct BoltWriter<'a> {
+    out: BufWriter<&'a File>,
+    next_page: u64,
+    buckets: Pairs,
+}
+
+/// Writes one bucket. It holds one leaf and the first key of each earlier leaf.
+pub(crate) struct BucketWriter<'w, 'a> {
+    file: &'w mut BoltWriter<'a>,
+    holds_buckets: bool,
+    leaf: Node,
+    children: Vec<Child>,
+}
+
+/// The elements of a page that has not been written yet.
+#[derive(Default)]
+struct Node {
+    /// The offset in `data`, the length of the key, and the length of the value or the child page.
+    elements: Vec<(usize, usize, u64)>,
+    data: Vec<u8>,
+}
+
+impl<'a> BoltWriter<'a> {
+    pub fn new(file: &'a File) -> io::Result<Self> {
+        let mut out = BufWriter::with_capacity(1 << 20, file);
+        out.write_all(&[0; 2 * PAGE_BYTES])?;
+        Ok(Self {
+            out,
+            next_page: 2,
+            buckets: Pairs::new(),
+        })
+    }
+
+    /// Adds a bucket. `fill` must put the keys in ascending order.
+    pub fn bucket(
+        &mut self,
+        name: &[u8],
+        fill: impl FnOnce(&mut BucketWriter<'_, 'a>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut bucket = BucketWriter::new(self, false);
+        fill(&mut bucket)?;
+        let value = if bucket.children.is_empty() && bucket.leaf.bytes() <= MAX_INLINE_BYTES {
+            let page = bucket.leaf.encode(0, PageKind::Leaf, false)?;
+            [&[0; BucketHeader::BYTES][..], &page].concat()
+        } else {
+            [bucket.root()?.to_le_bytes(), [0; 8]].concat()
+        };
+        self.buckets.insert(name.to_vec(), value);
+        Ok(())
+    }
+
+    pub fn small_bucket(&mut self, name: &[u8], pairs: &Pairs) -> io::Result<()> {
+        self.bucket(name, |bucket| bucket.put_all(pairs))
+    }
+
+    /// Writes the list of buckets and the meta pages. Like etcd, it stores no free list.
+    pub fn finish(mut self) -> io::Result<()> {
+        let buckets = std::mem::take(&mut self.buckets);
+        let mut list = BucketWriter::new(&mut self, true);
+        list.put_all(&buckets)?;
+        let root = list.root()?;
+        self.out.seek(SeekFrom::Start(0))?;
+        for page in 0..2 {
+            let meta = Meta {
+                page_size: USUAL_PAGE_BYTES,
+                root: BucketHeader { root, sequence: 0 },
+                freelist: NO_FREELIST,
+                high_water: self.next_page,
+                txid: page + 2,
+            };
+            let mut bytes = [
+                PageHeader::encode(page, PageKind::Meta, 0, 0),
+                meta.encode(),
+            ]
+            .concat();
+            bytes.resize(PAGE_BYTES, 0);
+            self.out.write_all(&bytes)?;
+        }
+        self.out.flush()
+    }
+
+    /// Writes and empties `node`.
+    fn write(&mut self, node: &mut Node, kind: PageKind, holds_buckets: bool) -> io::Result<Child> {
+        let page = self.next_page;
+        let mut bytes = node.encode(page, kind, holds_buckets)?;
+        bytes.resize(bytes.len().next_multiple_of(PAGE_BYTES), 0);
+        self.out.write_all(&bytes)?;
+        self.next_page += (bytes.len() / PAGE_BYTES) as u64;
+        let key_bytes = node.elements.first().map_or(0, |element| element.1);
+        let first_key = node.data[..key_bytes].to_vec();
+        node.elements.clear();
+        node.data.clear();
+        Ok((first_key, page))
+    }
+}
+
+impl<'w, 'a> BucketWriter<'w, 'a> {
+    fn new(file: &'w mut BoltWriter<'a>, holds_buckets: bool) -> Self {
+        Self {
+            file,
+            holds_buckets,
+            leaf: Node::default(),
+            children: Vec::new(),
+        }
+    }
+
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        if self.leaf.is_full(key.len() + value.len()) {
+            self.write_leaf()?;
+        }
+        self.leaf.push(key, value, value.len() as u64);
+        Ok(())
+    }
+
+    fn put_all(&mut self, pairs: &Pairs) -> io::Result<()> {
+        let mut pairs = pairs.iter();
+        pairs.try_for_each(|(key, value)| self.put(key, value))
+    }
+
+    fn write_leaf(&mut self) -> io::Result<()> {
+        let (leaf, holds_buckets) = (&mut self.leaf, self.holds_buckets);
+        let child = self.file.write(leaf, PageKind::Leaf, holds_buckets)?;
+        self.children.push(child);
+        Ok(())
+    }
+
+    /// Writes the last leaf and all branches, and returns the root page.
+    fn root(mut self) -> io::Result<u64> {
+        self.write_leaf()?;
+        let mut level = self.children;
+        loop {
+            if let [(_, root)] = level[..] {
+                return Ok(root);
+            }
+            let (mut branch, mut parents) = (Node::default(), Vec::new());
+            for (position, (key, page)) in level.iter().enumerate() {
+                if branch.is_full(key.len()) && level.len() - position >= MIN_ELEMENTS {
+                    parents.push(self.file.write(&mut branch, PageKind::Branch, false)?);
+                }
+                branch.push(key, &[], *page);
+            }
+            parents.push(self.file.write(&mut branch, PageKind::Branch, false)?);
+            level = parents;
+        }
+    }
+}
+
+impl Node {
+    fn bytes(&self) -> usize {
+        PAGE_HEADER_BYTES + self.elements.len() * LeafElement::BYTES + self.data.len()
+    }
+
+    /// Whether an element with this much data would need a further page.
+    fn is_full(&self, data_bytes: usize) -> bool {
+        let room = self.bytes().next_multiple_of(PAGE_BYTES) - self.bytes();
+        self.elements.len() >= MIN_ELEMENTS && LeafElement::BYTES + data_bytes > room
+    }
+
+    fn push(&mut self, key: &[u8], value: &[u8], last_field: u64) {
+        self.elements.push((self.data.len(), key.len(), last_field));
+        self.data.extend_from_slice(key);
+        self.data.extend_from_slice(value);
+    }
+
+    fn encode(&self, page: u64, kind: PageKind, holds_buckets: bool) -> io::Result<Vec<u8>> {
+        let word = |number: usize| u32::try_from(number).map_err(io::Error::other);
+        let count = u16::try_from(self.elements.len()).map_err(io::Error::other)?;
+        let overflow = word(self.bytes().div_ceil(PAGE_BYTES) - 1)?;
+        let mut bytes = PageHeader::encode(page, kind, count, overflow);
+        bytes.reserve(self.bytes().next_multiple_of(PAGE_BYTES));
+        for (index, &(at, key_bytes, last_field)) in self.elements.iter().enumerate() {
+            let distance = word((self.elements.len() - index) * LeafElement::BYTES + at)?;
+            if kind == PageKind::Leaf {
+                let (flags, value_bytes) = (holds_buckets.into(), word(last_field as usize)?);
+                let fields = [flags, distance, word(key_bytes)?, value_bytes];
+                bytes.extend_from_slice(fields.map(u32::to_le_bytes).as_flattened());
+            } else {
+                let fields = [distance, word(key_bytes)?];
+                bytes.extend_from_slice(fields.map(u32::to_le_bytes).as_flattened());
+                bytes.extend_from_slice(&last_field.to_le_bytes());
+            }
+        }
+        bytes.extend_from_slice(&self.data);
+        Ok(bytes)
+    }
+}

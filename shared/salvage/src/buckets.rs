@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The buckets other than `key`, as one transaction left them. Each commit writes a new list of
+//! buckets, so a file usually holds several versions.
+
+use std::collections::BTreeMap;
+
+use etcd_files::format::{BucketHeader, KeyValue, Revision};
+use etcd_files::{Alarm, AlarmKind};
+use prost::Message;
+
+use crate::bolt::{Bolt, Pairs};
+use crate::keys::LeaseId;
+use crate::pages::MAX_REVISION;
+
+pub(crate) const AUTH_BUCKETS: [&str; 3] = ["auth", "authRoles", "authUsers"];
+pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
+pub(crate) const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
+pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
+
+/// `leasepb.Lease`.
+#[derive(Message)]
+pub(crate) struct Lease {
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    #[prost(int64, tag = "2")]
+    pub ttl_seconds: i64,
+}
+
+/// One version of the list of buckets.
+pub(crate) struct BucketList {
+    page: u64,
+    buckets: Pairs,
+    pub consistent_index: u64,
+    pub compact_revision: i64,
+}
+
+/// The readable buckets of a [`BucketList`], by name.
+#[derive(Clone, Default)]
+pub(crate) struct SmallBuckets(BTreeMap<&'static str, Pairs>);
+
+impl BucketList {
+    pub fn read(bolt: &Bolt, page: u64) -> Option<Self> {
+        let buckets = bolt.buckets_at(page).ok()?;
+        let meta = bolt.pairs(buckets.get(&b"meta"[..])?).ok()?;
+        let revision = |name| meta.get(name).and_then(|value| Revision::parse_main(value));
+        let compaction = revision(SCHEDULED_COMPACTION).max(revision(FINISHED_COMPACTION));
+        let index = meta.get(CONSISTENT_INDEX);
+        let index = index.and_then(|bytes| bytes.as_slice().try_into().ok());
+        Some(Self {
+            page,
+            buckets,
+            consistent_index: index.map_or(0, u64::from_be_bytes),
+            compact_revision: compaction.filter(|main| *main < MAX_REVISION).unwrap_or(0),
+        })
+    }
+
+    /// The root page of the bucket `key`.
+    pub fn key_root(&self) -> Option<u64> {
+        let root = BucketHeader::parse(self.buckets.get(&b"key"[..])?)?.root;
+        Some(if root == 0 { self.page } else { root })
+    }
+
+    /// A bucket that has pages of its own counts only if they hold records of its kind, because
+    /// they may have been reused.
+    pub fn small_buckets(&self, bolt: &Bolt) -> SmallBuckets {
+        let read = |name: &'static str| {
+            let pairs = bolt.pairs(self.buckets.get(name.as_bytes())?).ok()?;
+            let fits = pairs.iter().all(|(key, value)| belongs(name, key, value));
+            fits.then_some((name, pairs))
+        };
+        let others = [
+            "alarm",
+            "cluster",
+            "lease",
+            "members",
+            "members_removed",
+            "meta",
+        ];
+        SmallBuckets(
+            others
+                .into_iter()
+                .chain(AUTH_BUCKETS)
+                .filter_map(read)
+                .collect(),
+        )
+    }
+}
+
+fn belongs(bucket: &str, key: &[u8], value: &[u8]) -> bool {
+    match bucket {
+        "auth" => key.starts_with(b"auth"),
+        // A user and a role begin with their name, as a record begins with its key.
+        "authRoles" | "authUsers" => first_field(value) == Some(key),
+        "lease" => Lease::decode(value).is_ok_and(|lease| lease.id.to_be_bytes() == key),
+        "members" | "members_removed" => key.iter().all(u8::is_ascii_hexdigit),
+        "meta" if key == b"term" => value.len() == size_of::<u64>(),
+        _ => Revision::parse(key).is_none(),
+    }
+}
+
+fn first_field(message: &[u8]) -> Option<&[u8]> {
+    Some(KeyValue::parse(message, message.len() as u64)?.key)
+}
+
+impl SmallBuckets {
+    /// A bucket that could not be read is empty.
+    pub fn get(&self, name: &str) -> Pairs {
+        self.0.get(name).cloned().unwrap_or_default()
+    }
+
+    pub fn has_auth_data(&self) -> bool {
+        AUTH_BUCKETS.iter().all(|name| self.0.contains_key(name))
+    }
+
+    pub fn is_auth_enabled(&self) -> bool {
+        let auth = self.get("auth");
+        auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1])
+    }
+
+    pub fn has_corrupt_alarm(&self) -> bool {
+        let mut alarms = self.get("alarm").into_keys();
+        alarms.any(|key| Alarm::parse(&key).is_some_and(|a| a.alarm == AlarmKind::Corrupt))
+    }
+
+    pub fn clear_alarms(&mut self) {
+        self.0.remove("alarm");
+    }
+
+    /// The time to live of each lease, in seconds.
+    pub fn leases(&self) -> impl Iterator<Item = (LeaseId, i64)> + use<> {
+        let leases = self.get("lease").into_values();
+        let leases = leases.filter_map(|value| Lease::decode(value.as_slice()).ok());
+        leases.map(|lease| (LeaseId(lease.id), lease.ttl_seconds))
+    }
+
+    /// The ids of the current and the removed members, in hex.
+    pub fn member_ids(&self) -> Vec<Vec<u8>> {
+        let buckets = ["members", "members_removed"].map(|name| self.get(name));
+        buckets.into_iter().flat_map(Pairs::into_keys).collect()
+    }
+}

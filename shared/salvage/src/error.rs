@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use base::error::{Explain, Kind};
+use etcd_files::DbError;
+use thiserror::Error;
+
+/// Why no database was written.
+#[derive(Debug, Error)]
+pub enum SalvageError {
+    #[error(transparent)]
+    Files(#[from] DbError),
+    #[error("cannot write \"{}\"", path.display())]
+    Write { path: PathBuf, source: io::Error },
+    #[error("the files in \"{}\" changed while they were read", path.display())]
+    InUse { path: PathBuf },
+    #[error(
+        "\"{}\" and \"{}\" belong to different clusters, or record different histories",
+        first.display(),
+        second.display()
+    )]
+    DifferentClusters { first: PathBuf, second: PathBuf },
+    #[error(
+        "no file holds a readable and current copy of etcd's authentication data, and a database without it would turn authentication off"
+    )]
+    AuthUnreadable,
+    #[error("the files hold no records, and no log that can be replayed from its first entry")]
+    NoRecords,
+    #[error("etcd did not finish the replay in \"{}\"", path.display())]
+    NotReplayed { path: PathBuf },
+}
+
+impl SalvageError {
+    pub(crate) fn reading(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_owned();
+        |source| Self::Files(DbError::Io { path, source })
+    }
+
+    pub(crate) fn writing(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_owned();
+        |source| Self::Write { path, source }
+    }
+
+    pub(crate) fn different(first: &Path, second: &Path) -> Self {
+        let (first, second) = (first.to_owned(), second.to_owned());
+        Self::DifferentClusters { first, second }
+    }
+}
+
+impl Explain for SalvageError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Files(error) => error.kind(),
+            Self::Write { .. } | Self::NotReplayed { .. } => Kind::Failed,
+            Self::InUse { .. }
+            | Self::DifferentClusters { .. }
+            | Self::AuthUnreadable
+            | Self::NoRecords => Kind::Refused,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        let hint = match self {
+            Self::Files(error) => return error.hint(),
+            Self::Write { .. } => "check the free space and the permissions of that directory",
+            Self::InUse { .. } => "stop etcd, or work on a copy of its data directory",
+            Self::DifferentClusters { .. } => {
+                "compare them with `kubectl etcd-health db DIRECTORY`, and use the files of only one"
+            }
+            Self::AuthUnreadable | Self::NoRecords => {
+                "add the files of another member or a recent backup, or restore that backup instead"
+            }
+            Self::NotReplayed { .. } => {
+                "name an etcd of the cluster's version with `--etcd-binary FILE`"
+            }
+        };
+        Some(hint.to_owned())
+    }
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Verifies a replay against the records that were found, and writes the result.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io;
+use std::path::Path;
+
+use etcd_files::format::{KeyValue, Revision};
+use etcd_files::{Part, Progress, Source as _};
+
+use crate::Watch;
+use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::buckets::{AUTH_BUCKETS, CONSISTENT_INDEX};
+use crate::error::SalvageError;
+use crate::keys::KeyId;
+use crate::salvage::Salvage;
+use crate::settle::Doubt;
+use crate::snapshot::{mark_compacted, put_bump, write_snapshot};
+use crate::stage::is_replayed;
+use crate::summary::{Case, Summary};
+
+/// The records that a replay wrote.
+type Written = BTreeMap<Revision, Option<KeyId>>;
+
+impl Salvage {
+    /// Writes the result as a snapshot. `replayed` is the database or a snapshot of the etcd that ran
+    /// on the staged directory. With `bump`, the revision is raised by that much above the highest
+    /// one found, and marked as compacted.
+    ///
+    /// # Errors
+    /// The replay is unfinished, or the snapshot cannot be written.
+    pub fn finish(
+        &mut self,
+        replayed: Option<&Path>,
+        snapshot: &Path,
+        bump: Option<i64>,
+        watch: Watch<'_>,
+    ) -> Result<Summary, SalvageError> {
+        if self.needs_replay() && !replayed.is_some_and(is_replayed) {
+            let path = replayed.unwrap_or(snapshot).to_owned();
+            return Err(SalvageError::NotReplayed { path });
+        }
+        let open = |path| Bolt::open(path).map_err(SalvageError::reading(path));
+        let replayed = replayed.map(open).transpose()?;
+        let mut written = Written::new();
+        write_snapshot(snapshot, |writer| {
+            let mut bumped = None;
+            writer.bucket(b"key", |records| {
+                match &replayed {
+                    Some(bolt) => written = self.copy_records(bolt, records, watch)?,
+                    None => self.write_records(records, watch)?,
+                }
+                let highest = self.highest_revision.max(self.last_revision(&written));
+                bumped = bump.map(|bump| highest + bump);
+                bumped.map_or(Ok(()), |revision| put_bump(records, revision))
+            })?;
+            self.write_small_buckets(writer, replayed.as_ref(), bumped)
+        })?;
+        Ok(self.verify(&written))
+    }
+
+    fn last_revision(&self, written: &Written) -> i64 {
+        let last = written.last_key_value();
+        last.map_or(self.plan.revision, |(revision, _)| revision.main)
+    }
+
+    fn copy_records(
+        &self,
+        bolt: &Bolt,
+        copy: &mut BucketWriter<'_, '_>,
+        watch: Watch<'_>,
+    ) -> io::Result<Written> {
+        watch(Progress::Begins {
+            part: Part::Writing,
+            bytes: bolt.source.len(),
+        });
+        let mut written = Written::new();
+        bolt.visit(&bucket_of(bolt, "key")?, &mut |key, value| {
+            if let Some(revision) = Revision::parse(key).filter(|at| at.main > self.plan.revision) {
+                let record = KeyValue::parse(value, value.len() as u64);
+                written.insert(
+                    revision,
+                    record.and_then(|kv| self.inputs.keys.find(kv.key)),
+                );
+            }
+            watch(Progress::Bytes(value.len() as u64));
+            copy.put(key, value)
+        })?;
+        Ok(written)
+    }
+
+    /// The replay's members and versions are its own, so those of the cluster are put back. Alarms
+    /// name members that a restore replaces, and would only block its writes.
+    fn write_small_buckets(
+        &self,
+        writer: &mut BoltWriter<'_>,
+        replayed: Option<&Bolt>,
+        bumped: Option<i64>,
+    ) -> io::Result<()> {
+        let original = |name: &str| self.plan.buckets.get(name);
+        let current = |name: &str, base: Pairs| match replayed {
+            Some(bolt) => bolt.pairs(&bucket_of(bolt, name)?),
+            None => Ok(base),
+        };
+        for name in AUTH_BUCKETS {
+            writer.small_bucket(name.as_bytes(), &current(name, original(name))?)?;
+        }
+        writer.small_bucket(b"lease", &current("lease", self.lease_bucket())?)?;
+        for name in ["cluster", "members", "members_removed"] {
+            writer.small_bucket(name.as_bytes(), &original(name))?;
+        }
+        writer.small_bucket(b"alarm", &Pairs::new())?;
+        let mut meta = original("meta");
+        meta.extend(self.compaction_marks());
+        let index = self.last_index().to_be_bytes();
+        meta.insert(CONSISTENT_INDEX.to_vec(), index.to_vec());
+        if let Some(revision) = bumped {
+            mark_compacted(&mut meta, revision);
+        }
+        writer.small_bucket(b"meta", &meta)
+    }
+
+    /// A record that was found for a replayed revision must name the same key as the replay.
+    fn verify(&mut self, written: &Written) -> Summary {
+        let revision = self.last_revision(written);
+        let replayed = self.plan.revision + 1..=revision;
+        let records = self
+            .inputs
+            .databases
+            .iter()
+            .flat_map(|db| &db.pages.records);
+        let mut found = HashMap::new();
+        for record in records.filter(|record| replayed.contains(&record.revision.main)) {
+            let place = (record.revision.main, record.revision.sub);
+            let (_, is_reproduced) = found.entry(place).or_insert((record.key, false));
+            *is_reproduced |= written.get(&record.revision) == Some(&Some(record.key));
+        }
+        let differing: Vec<_> = found.values().filter(|(_, is_same)| !is_same).collect();
+        let doubts = differing
+            .iter()
+            .map(|(key, _)| (*key, Doubt::DiffersFromReplay));
+        self.plan.keys.doubts.extend(doubts);
+
+        let mut tally = self.tally();
+        let in_base: HashSet<_> = self.plan.keys.records.iter().map(|kept| kept.key).collect();
+        let changes = written.iter();
+        let exists: HashMap<_, _> =
+            (changes.filter_map(|(at, key)| Some(((*key)?, !at.is_tombstone)))).collect();
+        for (key, exists) in exists {
+            let change = i64::from(exists) - i64::from(in_base.contains(&key));
+            tally.add(self.inputs.keys.name(key), change);
+        }
+        let expected = self.summary();
+        // A replay that went wrong can end at another revision than the cluster did.
+        let reached = match differing.is_empty() && expected.case == Case::Complete {
+            true => revision,
+            false => self.plan.revision + expected.replayed_writes as i64,
+        };
+        Summary {
+            case: match differing.is_empty() {
+                true => expected.case,
+                false => Case::Incomplete,
+            },
+            is_final: true,
+            revision,
+            missing_revisions: (self.highest_revision - reached).max(0).unsigned_abs(),
+            verified_records: (found.len() - differing.len()) as u64,
+            differing_records: differing.len() as u64,
+            resources: tally.into_resources(),
+            ..expected
+        }
+    }
+}
+
+fn bucket_of(bolt: &Bolt, name: &str) -> io::Result<Vec<u8>> {
+    let bucket = bolt.buckets()?.remove(name.as_bytes());
+    bucket.ok_or_else(|| io::Error::other(format!("the replay left no bucket \"{name}\"")))
+}

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Works out from the log what became of each key, without knowing the earlier state.
+//!
+//! Kubernetes states the revision that it expects a key to have. A client can only know a revision
+//! that the key has had, so the first write with the highest expected revision is the one that
+//! succeeded. That is a guess for other clients, and is marked as certain only where it is implied.
+
+use std::collections::HashMap;
+
+use crate::anchors::{Anchor, bounds};
+use crate::history::Found;
+use crate::keys::{KeyId, Keys, LeaseId};
+use crate::log::Entry;
+use crate::request::{Action, Condition, Request};
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    #[default]
+    Unknown,
+    /// The newest record that was found is the last write.
+    Found,
+    /// The write at these positions is the last one.
+    Put {
+        entry: usize,
+        write: usize,
+        lease: LeaseId,
+    },
+    Deleted {
+        is_unconditional: bool,
+    },
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Guess {
+    pub outcome: Outcome,
+    /// The lowest revision that the key can have now.
+    pub floor: i64,
+    /// Whether the log proves that the key changed after its newest record.
+    pub is_certain: bool,
+}
+
+struct Guesser<'a> {
+    newest: &'a [Option<Found<'a>>],
+    guesses: HashMap<KeyId, Guess>,
+    /// Each revoked lease, with a revision before its revocation.
+    revoked: HashMap<LeaseId, i64>,
+}
+
+/// One write to one key.
+struct Step<'a> {
+    entry: usize,
+    write: usize,
+    action: &'a Action,
+    condition: Condition,
+    /// It took effect after the first and before the second of these revisions.
+    bounds: (i64, i64),
+}
+
+/// The guesses after `entries`. `newest` holds the newest record of each key, by its id.
+pub(crate) fn guess(
+    entries: &[Entry],
+    (anchors, end): (&[Anchor], Anchor),
+    newest: &[Option<Found<'_>>],
+    keys: &Keys,
+) -> HashMap<KeyId, Guess> {
+    let mut guesser = Guesser {
+        newest,
+        guesses: HashMap::new(),
+        revoked: HashMap::new(),
+    };
+    let mut sorted = Vec::new();
+    for (entry, request) in entries.iter().map(|entry| &entry.request).enumerate() {
+        let bounds = bounds(anchors, end, entry);
+        match request {
+            Request::Revoke(lease) => drop(guesser.revoked.entry(*lease).or_insert(bounds.0)),
+            Request::Grant { lease, .. } => drop(guesser.revoked.remove(lease)),
+            _ => {}
+        }
+        for (write, request) in request.writes().iter().enumerate() {
+            let step = Step {
+                entry,
+                write,
+                action: &request.action,
+                condition: request.condition,
+                bounds,
+            };
+            let Action::DeleteUntil(end) = &request.action else {
+                guesser.apply(request.key, &step);
+                continue;
+            };
+            if sorted.is_empty() {
+                sorted.extend(keys.ids());
+                sorted.sort_unstable_by_key(|key| keys.name(*key));
+            }
+            let first = sorted.partition_point(|key| keys.name(*key) < keys.name(request.key));
+            let in_range = |key: &&KeyId| **end == [0] || keys.name(**key) < &**end;
+            for key in sorted[first..].iter().take_while(in_range) {
+                guesser.apply(*key, &step);
+            }
+        }
+    }
+    for key in keys.ids() {
+        let guess = guesser.current(key);
+        if guess.outcome != Outcome::Unknown {
+            guesser.guesses.insert(key, guess);
+        }
+    }
+    guesser.guesses
+}
+
+impl Guesser<'_> {
+    /// The guess so far, after the revocation of the key's lease.
+    fn current(&self, key: KeyId) -> Guess {
+        let guess = self.guesses.get(&key).copied().unwrap_or_default();
+        let newest = self.newest[key.position()];
+        let (lease, is_certain) = match guess.outcome {
+            Outcome::Put { lease, .. } => (lease, guess.is_certain),
+            Outcome::Deleted { .. } => return guess,
+            _ => (
+                newest.map_or(LeaseId::NONE, |f| f.record.content.lease),
+                true,
+            ),
+        };
+        match self.revoked.get(&lease).filter(|_| lease != LeaseId::NONE) {
+            Some(before) => Guess {
+                outcome: Outcome::Deleted {
+                    is_unconditional: true,
+                },
+                floor: guess.floor.max(before + 1),
+                is_certain,
+            },
+            None => guess,
+        }
+    }
+
+    fn apply(&mut self, key: KeyId, step: &Step<'_>) {
+        let guess = self.next(self.current(key), self.newest[key.position()], step);
+        self.guesses.insert(key, guess);
+    }
+
+    fn next(&self, guess: Guess, newest: Option<Found<'_>>, step: &Step<'_>) -> Guess {
+        let (lowest, highest) = step.bounds;
+        let revision = newest.map_or(0, |found| found.record.revision.main);
+        let put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let content = match step.action {
+            Action::Put(None) => return Guess::default(),
+            Action::Put(content) => *content,
+            Action::Delete | Action::DeleteUntil(_) => None,
+        };
+        if highest <= revision {
+            return Guess::default();
+        }
+        if lowest < revision && put.is_some_and(|found| Some(found.record.content) == content) {
+            return Guess {
+                outcome: Outcome::Found,
+                floor: revision,
+                is_certain: false,
+            };
+        }
+        if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
+            return guess;
+        }
+        let is_later = lowest >= revision || guess.outcome == Outcome::Found;
+        let exists = put.is_some_and(|found| !found.is_compacted);
+        let (floor, is_certain) = match (step.condition, guess.outcome) {
+            (Condition::Other, _) => return Guess::default(),
+            (Condition::None, _) => (lowest + 1, is_later),
+            (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_later),
+            (Condition::Revision(0), Outcome::Unknown) if content.is_some() && !exists => {
+                (0, is_later)
+            }
+            (Condition::Revision(0), _) => return guess,
+            (_, Outcome::Deleted { is_unconditional }) if is_unconditional => return guess,
+            (Condition::Revision(expected), _) => {
+                // A write that expects an older revision matters only if it led to the deletion.
+                let is_stale = expected < revision && (put.is_some() || is_later);
+                if is_stale || expected < guess.floor || expected >= highest {
+                    return guess;
+                }
+                (expected + 1, expected == revision && exists)
+            }
+        };
+        let outcome = match content {
+            Some(content) => Outcome::Put {
+                entry: step.entry,
+                write: step.write,
+                lease: content.lease,
+            },
+            None => Outcome::Deleted {
+                is_unconditional: step.condition == Condition::None,
+            },
+        };
+        Guess {
+            outcome,
+            floor: floor.max(guess.floor),
+            is_certain: is_certain || guess.is_certain,
+        }
+    }
+}

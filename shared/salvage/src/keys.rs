@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Compact names for keys and values, so that no value is held in memory.
+
+use indexmap::IndexSet;
+
+/// The number of a key in [`Keys`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct KeyId(u32);
+
+impl KeyId {
+    pub fn position(self) -> usize {
+        self.0 as usize
+    }
+}
+
+/// The id of a lease. 0 stands for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct LeaseId(pub i64);
+
+impl LeaseId {
+    pub const NONE: Self = Self(0);
+}
+
+/// What a put stores, in a form that can be compared between a record and a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Content {
+    checksum: u32,
+    bytes: u32,
+    pub lease: LeaseId,
+}
+
+impl Content {
+    pub fn of(value: &[u8], lease: i64) -> Self {
+        Self {
+            checksum: crc32c::crc32c(value),
+            bytes: value.len() as u32,
+            lease: LeaseId(lease),
+        }
+    }
+}
+
+/// Every key that a record or a request names.
+#[derive(Default)]
+pub(crate) struct Keys(IndexSet<Box<[u8]>>);
+
+impl Keys {
+    pub fn add(&mut self, key: &[u8]) -> KeyId {
+        self.find(key)
+            .unwrap_or_else(|| KeyId(self.0.insert_full(key.into()).0 as u32))
+    }
+
+    pub fn find(&self, key: &[u8]) -> Option<KeyId> {
+        Some(KeyId(self.0.get_index_of(key)? as u32))
+    }
+
+    pub fn name(&self, key: KeyId) -> &[u8] {
+        self.0.get_index(key.position()).map_or(&[], |name| name)
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = KeyId> + use<> {
+        (0..self.0.len() as u32).map(KeyId)
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+}

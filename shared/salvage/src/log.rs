@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the entries of a log, also those behind a damaged record.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use etcd_files::format::{
+    Frame, FullEntry, RecordKind, SnapshotRecord, State, Window, frame_at, names_in,
+};
+use etcd_files::{BOOTSTRAP_TERM, FileSource, Part, Progress, Source as _, segment_name};
+use prost::Message as _;
+
+use crate::Watch;
+use crate::error::SalvageError;
+use crate::keys::Keys;
+use crate::request::Request;
+
+/// No log gets this far, so a higher index is garbage.
+const MAX_INDEX: u64 = 1 << 60;
+
+pub(crate) struct Entry {
+    pub term: u64,
+    pub checksum: u32,
+    pub request: Request,
+    /// The position of its file in [`Log::segments`], and its offset there.
+    segment: usize,
+    offset: u64,
+}
+
+/// Consecutive entries of one member. A damaged log yields several.
+#[derive(Default)]
+pub(crate) struct Log {
+    /// The index before the first entry.
+    pub offset: u64,
+    pub entries: Vec<Entry>,
+    /// Whether it holds every write that the cluster ever made.
+    pub has_full_history: bool,
+    segments: Vec<PathBuf>,
+}
+
+impl Log {
+    /// The parts of the log in `directory`.
+    pub fn read_all(
+        directory: &Path,
+        keys: &mut Keys,
+        watch: Watch<'_>,
+    ) -> Result<Vec<Self>, SalvageError> {
+        let mut names = names_in(directory)?;
+        names.retain(|name| segment_name(name).is_some());
+        let segments: Vec<_> = names.iter().map(|name| directory.join(name)).collect();
+        let mut reader = Reader {
+            parts: Vec::new(),
+            commit: 0,
+            has_skipped: false,
+            is_restored: false,
+            keys,
+        };
+        for (position, path) in segments.iter().enumerate() {
+            let file = FileSource::open(path).map_err(SalvageError::reading(path))?;
+            watch(Progress::Begins {
+                part: Part::Log,
+                bytes: file.len(),
+            });
+            reader.segment(position, &file);
+            watch(Progress::Bytes(file.len()));
+        }
+        let mut parts = reader.parts;
+        parts.retain(|part| !part.entries.is_empty());
+        for part in &mut parts {
+            part.segments.clone_from(&segments);
+            part.has_full_history = part.offset == 0 && !reader.is_restored;
+        }
+        Ok(parts)
+    }
+
+    /// The index of the last entry.
+    pub fn end(&self) -> u64 {
+        self.offset + self.entries.len() as u64
+    }
+
+    /// The higher value belongs to the log that would win an election.
+    pub fn rank(&self) -> (u64, u64) {
+        let last = self.entries.last();
+        (last.map_or(0, |entry| entry.term), self.end())
+    }
+
+    /// How many of the entries are at or before `index`, unless the log does not reach it.
+    pub fn count_until(&self, index: u64) -> Option<usize> {
+        let count = usize::try_from(index.checked_sub(self.offset)?).ok()?;
+        (count <= self.entries.len()).then_some(count)
+    }
+
+    pub fn indexed(&self) -> impl Iterator<Item = (u64, &Entry)> {
+        (self.offset + 1..).zip(&self.entries)
+    }
+
+    /// Reads an entry again, with its content.
+    pub fn load(&self, entry: &Entry) -> io::Result<FullEntry> {
+        let file = FileSource::open(&self.segments[entry.segment])?;
+        let loaded = match frame_at(&mut Window::new(&file), entry.offset) {
+            Frame::Record(record, _) => FullEntry::decode(record.data()).ok(),
+            _ => None,
+        };
+        let loaded = loaded.filter(|loaded| crc32c::crc32c(&loaded.data) == entry.checksum);
+        loaded.ok_or_else(|| io::Error::other("the log has changed since it was read"))
+    }
+}
+
+struct Reader<'a> {
+    parts: Vec<Log>,
+    commit: u64,
+    /// Whether a record was skipped since the last entry.
+    has_skipped: bool,
+    is_restored: bool,
+    keys: &'a mut Keys,
+}
+
+impl Reader<'_> {
+    fn segment(&mut self, segment: usize, file: &FileSource) {
+        let mut window = Window::new(file);
+        let (mut offset, mut crc) = (0, 0);
+        loop {
+            let (record, next) = match frame_at(&mut window, offset) {
+                Frame::Record(record, next) => (record, next),
+                Frame::End => return,
+                _ => break self.has_skipped = true,
+            };
+            // Each record stores the running checksum, so the next one can be checked on its own.
+            let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
+            let data = record.data();
+            let taken = match record.known_kind() {
+                Some(RecordKind::Crc) => Some(()),
+                _ if !is_intact => None,
+                Some(RecordKind::Entry) => (FullEntry::decode(data).ok())
+                    .filter(|entry| (1..MAX_INDEX).contains(&entry.index))
+                    .map(|entry| self.entry(&entry, segment, offset)),
+                Some(RecordKind::State) => (State::decode(data).ok())
+                    .map(|state| self.commit = self.commit.max(state.commit)),
+                Some(RecordKind::Snapshot) => {
+                    (SnapshotRecord::decode(data).ok()).map(|snapshot| self.snapshot(&snapshot))
+                }
+                Some(RecordKind::Metadata) => Some(()),
+                None => None,
+            };
+            self.has_skipped |= taken.is_none();
+            (offset, crc) = (next, record.crc);
+        }
+    }
+
+    fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) {
+        // A new leader overwrites entries that were never committed.
+        self.truncate(entry.index - 1);
+        let last_term = self.parts.last().map(|part| part.rank().0);
+        if std::mem::take(&mut self.has_skipped) && last_term != Some(entry.term) {
+            // The skipped records may have done the same.
+            self.truncate(self.commit);
+        }
+        if self.parts.last().map(Log::end) != Some(entry.index - 1) {
+            self.parts.push(Log {
+                offset: entry.index - 1,
+                ..Log::default()
+            });
+        }
+        let entry = Entry {
+            term: entry.term,
+            checksum: crc32c::crc32c(&entry.data),
+            request: Request::of(entry, self.keys),
+            segment,
+            offset,
+        };
+        if let Some(part) = self.parts.last_mut() {
+            part.entries.push(entry);
+        }
+    }
+
+    /// A snapshot from a leader replaces the entries that were not committed.
+    fn snapshot(&mut self, snapshot: &SnapshotRecord) {
+        // Only `snapshot restore` records one before the first election.
+        self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
+        let own = self.parts.last().and_then(|part| {
+            let position = part.count_until(snapshot.index)?.checked_sub(1)?;
+            part.entries.get(position)
+        });
+        if snapshot.index > self.commit && own.is_none_or(|entry| entry.term != snapshot.term) {
+            self.truncate(self.commit);
+        }
+    }
+
+    /// Drops the entries after `index`.
+    fn truncate(&mut self, index: u64) {
+        while self.parts.pop_if(|part| part.offset >= index).is_some() {}
+        if let Some(part) = self.parts.last_mut()
+            && let Some(count) = part.count_until(index)
+        {
+            part.entries.truncate(count);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a log entry asks for. The log does not record whether it took effect.
+
+use etcd_files::format::FullEntry;
+use etcd_files::format::messages::{
+    ALARM_GET, COMPARE_EQUAL, COMPARE_MOD_REVISION, Compare, Delete, ENTRY_NORMAL, Operation, Put,
+    RaftRequest,
+};
+use prost::Message as _;
+
+use crate::keys::{Content, KeyId, Keys, LeaseId};
+
+pub(crate) enum Request {
+    /// Includes both branches of a transaction.
+    Writes(Box<[Write]>),
+    Grant {
+        lease: LeaseId,
+        ttl_seconds: i64,
+    },
+    Revoke(LeaseId),
+    Compact {
+        revision: i64,
+    },
+    /// Raises or disarms an alarm.
+    Alarm,
+    /// Changes users, roles or whether authentication is enabled.
+    Auth,
+    /// A read, a member change or a request of the v2 API.
+    Other,
+}
+
+pub(crate) struct Write {
+    pub key: KeyId,
+    pub action: Action,
+    pub condition: Condition,
+}
+
+pub(crate) enum Action {
+    /// `None` if the key keeps its value or its lease.
+    Put(Option<Content>),
+    Delete,
+    /// Deletes the keys up to this one, or all further keys if it is `[0]`.
+    DeleteUntil(Box<[u8]>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    None,
+    /// The key must have this revision, or must not exist if it is 0. Kubernetes writes this way.
+    Revision(i64),
+    /// Only etcd can evaluate it.
+    Other,
+}
+
+enum Change {
+    Put(Box<Put>),
+    Delete(Box<Delete>),
+}
+
+impl Request {
+    pub fn of(entry: &FullEntry, keys: &mut Keys) -> Self {
+        let Some(request) = decode(entry) else {
+            return Self::Other;
+        };
+        if let Some(grant) = &request.grant {
+            let (lease, ttl_seconds) = (LeaseId(grant.lease), grant.ttl_seconds);
+            return Self::Grant { lease, ttl_seconds };
+        } else if let Some(revocation) = &request.revocation {
+            return Self::Revoke(LeaseId(revocation.lease));
+        } else if let Some(compaction) = &request.compaction {
+            let revision = compaction.revision;
+            return Self::Compact { revision };
+        } else if (request.alarm.as_ref()).is_some_and(|alarm| alarm.action != ALARM_GET) {
+            return Self::Alarm;
+        } else if request.auth.is_some() {
+            return Self::Auth;
+        }
+        let writes = changes(request).into_iter().map(|(change, condition)| {
+            let (key, action) = match change {
+                Change::Put(put) => {
+                    let is_stated = !put.keeps_value && !put.keeps_lease;
+                    let content = is_stated.then(|| Content::of(&put.value, put.lease));
+                    (put.key, Action::Put(content))
+                }
+                Change::Delete(delete) if delete.range_end.is_empty() => {
+                    (delete.key, Action::Delete)
+                }
+                Change::Delete(delete) => {
+                    (delete.key, Action::DeleteUntil(delete.range_end.into()))
+                }
+            };
+            Write {
+                key: keys.add(&key),
+                action,
+                condition,
+            }
+        });
+        match writes.collect::<Box<[_]>>() {
+            writes if writes.is_empty() => Self::Other,
+            writes => Self::Writes(writes),
+        }
+    }
+
+    pub fn writes(&self) -> &[Write] {
+        match self {
+            Self::Writes(writes) => writes,
+            _ => &[],
+        }
+    }
+
+    /// Whether it can create a revision.
+    pub fn changes_keys(&self) -> bool {
+        matches!(self, Self::Writes(_) | Self::Revoke(_))
+    }
+
+    /// Compactions are left out of a replay, so that its records can all be verified.
+    pub fn is_replayed(&self) -> bool {
+        !matches!(self, Self::Compact { .. } | Self::Other)
+    }
+}
+
+/// The value that the write at `position` of an entry puts.
+pub(crate) fn value_of(entry: &FullEntry, position: usize) -> Option<Vec<u8>> {
+    match changes(decode(entry)?).into_iter().nth(position)?.0 {
+        Change::Put(put) => Some(put.value),
+        Change::Delete(_) => None,
+    }
+}
+
+fn decode(entry: &FullEntry) -> Option<RaftRequest> {
+    let request = RaftRequest::decode(entry.data.as_slice()).ok();
+    request.filter(|_| entry.kind == ENTRY_NORMAL)
+}
+
+fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
+    let operation = Operation {
+        put: request.put,
+        delete: request.delete,
+        transaction: request.transaction,
+    };
+    let mut changes = Vec::new();
+    list(operation, Condition::None, &mut changes);
+    // One put that etcd rejects, for example for its lease, fails the whole transaction.
+    let may_fail = |(change, _): &(Change, Condition)| matches!(change, Change::Put(put) if put.lease != 0 || put.keeps_value || put.keeps_lease);
+    if changes.len() > 1 && changes.iter().any(may_fail) {
+        for (_, condition) in &mut changes {
+            *condition = Condition::Other;
+        }
+    }
+    changes
+}
+
+/// The recursion is bounded, because prost limits the depth of a message.
+fn list(operation: Operation, condition: Condition, changes: &mut Vec<(Change, Condition)>) {
+    changes.extend(operation.put.map(|put| (Change::Put(put), condition)));
+    changes.extend((operation.delete).map(|delete| (Change::Delete(delete), condition)));
+    let Some(transaction) = operation.transaction else {
+        return;
+    };
+    for operation in transaction.success {
+        let inner = match (condition, &transaction.compare[..]) {
+            (Condition::None, []) => Condition::None,
+            (Condition::None, [compare]) => condition_of(compare, &operation),
+            _ => Condition::Other,
+        };
+        list(operation, inner, changes);
+    }
+    for operation in transaction.failure {
+        list(operation, Condition::Other, changes);
+    }
+}
+
+fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
+    let delete = operation.delete.as_ref();
+    let deleted = delete.filter(|delete| delete.range_end.is_empty());
+    let put = operation.put.as_ref().map(|put| &put.key);
+    let is_simple = put.or(deleted.map(|delete| &delete.key)) == Some(&compare.key)
+        && compare.result == COMPARE_EQUAL
+        && compare.range_end.is_empty();
+    // The two lower targets are the version and the create revision.
+    let asks_for_absence = compare.target < COMPARE_MOD_REVISION
+        && compare.version == 0
+        && compare.create_revision == 0;
+    match compare.target {
+        COMPARE_MOD_REVISION if is_simple => Condition::Revision(compare.revision),
+        _ if is_simple && asks_for_absence => Condition::Revision(0),
+        _ => Condition::Other,
+    }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Writes snapshots in the format of `etcdctl snapshot save`: a database, followed by its SHA-256.
+
+use std::fs::File;
+use std::io::{self, BufReader, Seek as _, Write as _};
+use std::path::Path;
+
+use cli::system::private_file;
+use etcd_files::format::Revision;
+use etcd_files::{Part, Progress, Source as _};
+use sha2::{Digest as _, Sha256};
+
+use crate::Watch;
+use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::buckets::SCHEDULED_COMPACTION;
+use crate::error::SalvageError;
+
+/// Copies a sound database or snapshot to a new snapshot whose revision is raised to `revision` and
+/// marked as compacted, as `etcdutl snapshot restore --bump-revision --mark-compacted` does.
+///
+/// Like that command, it drops the old members. The restore of etcd 3.4 would keep them in the
+/// database, where they return after an upgrade.
+///
+/// # Errors
+/// `from` is damaged or has already reached `revision`, or `to` cannot be written.
+pub fn write_bumped(
+    from: &Path,
+    to: &Path,
+    revision: i64,
+    watch: Watch<'_>,
+) -> Result<(), SalvageError> {
+    let bolt = Bolt::open(from).map_err(SalvageError::reading(from))?;
+    let buckets = bolt.buckets().map_err(SalvageError::reading(from))?;
+    watch(Progress::Begins {
+        part: Part::Writing,
+        bytes: bolt.source.len(),
+    });
+    let bump = Revision::first_of(revision).to_bytes();
+    write_snapshot(to, |writer| {
+        for (name, bucket) in &buckets {
+            match name.as_slice() {
+                b"members" | b"members_removed" => writer.small_bucket(name, &Pairs::new())?,
+                b"meta" => {
+                    let mut meta = bolt.pairs(bucket)?;
+                    mark_compacted(&mut meta, revision);
+                    writer.small_bucket(name, &meta)?;
+                }
+                b"key" => writer.bucket(name, |copy| {
+                    bolt.visit(bucket, &mut |key, value| {
+                        watch(Progress::Bytes(value.len() as u64));
+                        match key < bump.as_slice() {
+                            true => copy.put(key, value),
+                            false => Err(io::Error::other(format!(
+                                "the database has already reached revision {revision}"
+                            ))),
+                        }
+                    })?;
+                    put_bump(copy, revision)
+                })?,
+                _ => writer.bucket(name, |copy| bolt.visit(bucket, &mut |k, v| copy.put(k, v)))?,
+            }
+        }
+        Ok(())
+    })
+}
+
+/// etcd takes its revision from the last record, even from an empty one.
+pub(crate) fn put_bump(records: &mut BucketWriter<'_, '_>, revision: i64) -> io::Result<()> {
+    records.put(&Revision::first_of(revision).to_bytes(), &[])
+}
+
+/// etcd carries the compaction out when it starts.
+pub(crate) fn mark_compacted(meta: &mut Pairs, revision: i64) {
+    let revision = Revision::first_of(revision).to_bytes();
+    meta.insert(SCHEDULED_COMPACTION.to_vec(), revision);
+}
+
+pub(crate) fn write_snapshot(
+    path: &Path,
+    fill: impl FnOnce(&mut BoltWriter<'_>) -> io::Result<()>,
+) -> Result<(), SalvageError> {
+    let write = || {
+        let mut file = create(path)?;
+        let mut writer = BoltWriter::new(&file)?;
+        fill(&mut writer)?;
+        writer.finish()?;
+        // The meta pages come first but are written last, so the checksum takes a pass of its own.
+        file.rewind()?;
+        let mut checksum = Sha256::new();
+        io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut checksum)?;
+        file.write_all(&checksum.finalize())?;
+        file.sync_all()
+    };
+    write().map_err(SalvageError::writing(path))
+}
+
+/// The file holds every Secret, so only its owner can read it.
+pub(crate) fn create(path: &Path) -> io::Result<File> {
+    let mut options = private_file();
+    (options.read(true).write(true).create(true).truncate(true)).open(path)
+}

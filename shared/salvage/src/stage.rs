@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Writes a data directory in which etcd replays the log on the base.
+//!
+//! The log is a new one, of a cluster with a single member. The replay therefore needs no raft
+//! snapshot, and knows no address that it could connect to.
+
+use std::io::{self, BufWriter, Write as _};
+use std::path::Path;
+
+use cli::system::make_private_folder;
+use etcd_files::format::messages::ENTRY_NORMAL;
+use etcd_files::format::{
+    ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, RecordKind, Revision, SnapshotRecord,
+    State, Window, encode_frame,
+};
+use etcd_files::{Alarm, BOOTSTRAP_TERM, Part, Progress};
+use prost::Message;
+
+use crate::Watch;
+use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
+use crate::error::SalvageError;
+use crate::request::value_of;
+use crate::salvage::Salvage;
+use crate::settle::{Kept, Origin};
+use crate::snapshot::create;
+
+/// The files that [`Salvage::stage`] writes, below its directory.
+pub const STAGED_DATABASE: &str = "member/snap/db";
+pub const STAGED_LOG: &str = "member/wal/0000000000000000-0000000000000000.wal";
+
+/// etcd 3.4 only accepts a socket name of the form HOST:PORT, in its working directory.
+pub const REPLAY_SOCKET: &str = "client:0";
+/// The flags of an etcd that replays a log alone, apart from `--data-dir`.
+pub const REPLAY_FLAGS: [&str; 10] = [
+    "--listen-client-urls=unix://client:0",
+    "--advertise-client-urls=unix://client:0",
+    "--listen-peer-urls=unix://peer:0",
+    "--force-new-cluster",
+    "--enable-grpc-gateway=false",
+    "--quota-backend-bytes=-1",
+    "--heartbeat-interval=20",
+    "--election-timeout=200",
+    "--logger=zap",
+    "--log-level=error",
+];
+
+const ALARM_ACTIVATE: i32 = 1;
+const ALARM_NO_SPACE: i32 = 1;
+const END_OF_REPLAY: u64 = 2;
+const MEMBER_ID: u64 = 1;
+const MEMBER: &str = r#"{"id":1,"peerURLs":["unix://peer:0"]}"#;
+
+/// `mvccpb.KeyValue`.
+#[derive(Message)]
+struct NewRecord {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    create_revision: i64,
+    #[prost(int64, tag = "3")]
+    mod_revision: i64,
+    #[prost(int64, tag = "4")]
+    version: i64,
+    #[prost(bytes = "vec", tag = "5")]
+    value: Vec<u8>,
+    #[prost(int64, tag = "6")]
+    lease: i64,
+}
+
+/// `etcdserverpb.InternalRaftRequest`, with the one request that ends a staged log.
+#[derive(Message)]
+struct LastRequest {
+    #[prost(uint64, tag = "1")]
+    id: u64,
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<AlarmRequest>,
+}
+
+/// `etcdserverpb.AlarmRequest`.
+#[derive(PartialEq, Message)]
+struct AlarmRequest {
+    #[prost(int32, tag = "1")]
+    action: i32,
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
+    #[prost(int32, tag = "3")]
+    alarm: i32,
+}
+
+/// A staged log ends by raising an alarm for a member that does not exist. Every release stores
+/// that, whatever the authentication or earlier alarms, and it creates no revision.
+fn last_request() -> Vec<u8> {
+    let alarm = AlarmRequest {
+        action: ALARM_ACTIVATE,
+        member_id: END_OF_REPLAY,
+        alarm: ALARM_NO_SPACE,
+    };
+    let (id, alarm) = (END_OF_REPLAY, Some(alarm));
+    LastRequest { id, alarm }.encode_to_vec()
+}
+
+/// Whether the etcd that writes `database` has committed the whole staged log.
+pub fn is_replayed(database: &Path) -> bool {
+    let alarms = || {
+        let bolt = Bolt::open(database).ok()?;
+        bolt.pairs(bolt.buckets().ok()?.get(&b"alarm"[..])?).ok()
+    };
+    let mut alarms = alarms().into_iter().flat_map(Pairs::into_keys);
+    alarms.any(|key| Alarm::parse(&key).is_some_and(|alarm| alarm.member_id == END_OF_REPLAY))
+}
+
+impl Salvage {
+    /// Writes the base and the rest of the log below `directory`. Returns the last index of that log.
+    ///
+    /// # Errors
+    /// An input has changed, or the files cannot be written.
+    pub fn stage(&self, directory: &Path, watch: Watch<'_>) -> Result<u64, SalvageError> {
+        let [database, log] = [STAGED_DATABASE, STAGED_LOG].map(|name| directory.join(name));
+        for parent in [&database, &log].map(|path| path.parent().unwrap_or(directory)) {
+            make_private_folder(parent).map_err(SalvageError::writing(parent))?;
+        }
+        (self.write_base(&database, watch)).map_err(SalvageError::writing(&database))?;
+        self.write_log(&log).map_err(SalvageError::writing(&log))
+    }
+
+    /// The base has no members, no versions and no consistent index, like that of a new member.
+    fn write_base(&self, path: &Path, watch: Watch<'_>) -> io::Result<()> {
+        let file = create(path)?;
+        let mut writer = BoltWriter::new(&file)?;
+        writer.bucket(b"key", |bucket| self.write_records(bucket, watch))?;
+        for name in AUTH_BUCKETS.into_iter().chain(["alarm"]) {
+            writer.small_bucket(name.as_bytes(), &self.plan.buckets.get(name))?;
+        }
+        writer.small_bucket(b"lease", &self.lease_bucket())?;
+        writer.small_bucket(b"meta", &self.compaction_marks())?;
+        writer.finish()
+    }
+
+    /// The base holds only the newest record of each key, as after a compaction at its revision.
+    pub(crate) fn compaction_marks(&self) -> Pairs {
+        let revision = Revision::first_of(self.plan.revision).to_bytes();
+        let names = [FINISHED_COMPACTION, SCHEDULED_COMPACTION];
+        Pairs::from(names.map(|name| (name.to_vec(), revision.clone())))
+    }
+
+    pub(crate) fn lease_bucket(&self) -> Pairs {
+        let leases = self.plan.leases.iter().map(|(id, &ttl_seconds)| {
+            let lease = Lease {
+                id: id.0,
+                ttl_seconds,
+            };
+            (id.0.to_be_bytes().to_vec(), lease.encode_to_vec())
+        });
+        leases.collect()
+    }
+
+    pub(crate) fn write_records(
+        &self,
+        bucket: &mut BucketWriter<'_, '_>,
+        watch: Watch<'_>,
+    ) -> io::Result<()> {
+        let records = &self.plan.keys.records;
+        let sizes = records.iter().map(|kept| match kept.origin {
+            Origin::Page { bytes, .. } => u64::from(bytes),
+            Origin::Log { .. } => 0,
+        });
+        watch(Progress::Begins {
+            part: Part::Writing,
+            bytes: sizes.sum(),
+        });
+        let databases = self.inputs.databases.iter();
+        let mut windows: Vec<_> = databases.map(|db| Window::new(&db.bolt.source)).collect();
+        for kept in records {
+            let key = kept.revision.to_bytes();
+            match kept.origin {
+                Origin::Page {
+                    database,
+                    offset,
+                    bytes,
+                } => {
+                    let window = &mut windows[usize::from(database)];
+                    bucket.put(&key, window.read(offset, bytes as usize)?)?;
+                    watch(Progress::Bytes(bytes.into()));
+                }
+                Origin::Log { entry, write } => {
+                    bucket.put(&key, &self.record_from_log(kept, entry, write)?)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn record_from_log(&self, kept: &Kept, entry: usize, write: usize) -> io::Result<Vec<u8>> {
+        let log = self.plan.log.map(|log| &self.inputs.logs[log]);
+        let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
+        let record = NewRecord {
+            key: self.inputs.keys.name(kept.key).to_vec(),
+            create_revision: kept.revision.main,
+            mod_revision: kept.revision.main,
+            version: 1,
+            value: entry.and_then(|e| value_of(&e, write)).unwrap_or_default(),
+            lease: kept.lease.0,
+        };
+        Ok(record.encode_to_vec())
+    }
+
+    fn write_log(&self, path: &Path) -> io::Result<u64> {
+        let (mut out, mut crc) = (BufWriter::new(create(path)?), 0);
+        let mut append = |kind, data| {
+            let (bytes, next) = encode_frame(kind, data, crc);
+            crc = next;
+            out.write_all(&bytes)
+        };
+        let metadata = Metadata {
+            node_id: MEMBER_ID,
+            cluster_id: MEMBER_ID,
+        };
+        append(RecordKind::Crc, Vec::new())?;
+        append(RecordKind::Metadata, metadata.encode_to_vec())?;
+        append(
+            RecordKind::Snapshot,
+            SnapshotRecord::default().encode_to_vec(),
+        )?;
+        let addition = ConfChange {
+            member_id: MEMBER_ID,
+            context: MEMBER.into(),
+            ..ConfChange::default()
+        };
+        let mut entry = FullEntry {
+            kind: ENTRY_CONF_CHANGE,
+            term: BOOTSTRAP_TERM,
+            index: 1,
+            data: addition.encode_to_vec(),
+        };
+        append(RecordKind::Entry, entry.encode_to_vec())?;
+        let requests = self.replayed().into_iter().flat_map(|(log, entries)| {
+            let replayed = entries.iter().filter(|entry| entry.request.is_replayed());
+            replayed.map(|entry| log.load(entry).map(|loaded| loaded.data))
+        });
+        for request in requests.chain([Ok(last_request())]) {
+            (entry.kind, entry.index, entry.data) = (ENTRY_NORMAL, entry.index + 1, request?);
+            append(RecordKind::Entry, entry.encode_to_vec())?;
+        }
+        let state = State {
+            term: BOOTSTRAP_TERM,
+            vote: 0,
+            commit: entry.index,
+        };
+        append(RecordKind::State, state.encode_to_vec())?;
+        out.flush()?;
+        Ok(entry.index)
+    }
+}

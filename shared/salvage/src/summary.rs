@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a salvage may claim about its result.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base::human::counted;
+use etcd_files::format::resource_of;
+use serde::{Deserialize, Serialize};
+
+const OTHER_KEYS: &str = "(other keys)";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Case {
+    /// A tree holds every record up to the last compaction, and nothing contradicts it.
+    Complete,
+    Incomplete,
+}
+
+/// The result of a salvage or, before its replay, the expected result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    pub case: Case,
+    /// False while the replay is still to come.
+    pub is_final: bool,
+    /// The revision of the keys, before any bump.
+    pub revision: i64,
+    /// The highest revision on any page.
+    pub highest_revision: i64,
+    /// A lower bound of the revisions after the result.
+    pub missing_revisions: u64,
+    /// The requests that can change keys. Those that failed originally count too.
+    pub replayed_writes: u64,
+    /// Such requests in the logs that the result does not contain.
+    pub writes_left_out: u64,
+    /// The records on the pages that the replay wrote again.
+    pub verified_records: u64,
+    /// Those for whose revision it wrote another key, or none.
+    pub differing_records: u64,
+    pub keys_to_review: u64,
+    /// The largest first.
+    pub resources: Vec<ResourceKeys>,
+}
+
+/// The number of keys of one Kubernetes resource.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResourceKeys {
+    pub resource: String,
+    pub keys: u64,
+}
+
+impl Summary {
+    /// The case and its consequences, in full sentences.
+    pub fn claims(&self) -> Vec<String> {
+        let (revision, writes) = (self.revision, counted(self.replayed_writes, "write"));
+        let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
+        let mut claims = vec![match self.case {
+            Case::Complete if self.is_final => format!(
+                "A complete tree was found. No key is missing, outdated or resurrected as of revision {revision}."
+            ),
+            Case::Complete => format!("A complete tree was found. It is at revision {revision}."),
+            Case::Incomplete if self.differing_records > 0 => format!(
+                "The replay differs from the pages in {}. {at_risk}",
+                counted(self.differing_records, "record")
+            ),
+            Case::Incomplete => format!("No complete tree was found. {at_risk}"),
+        }];
+        if !self.is_final {
+            claims.push(format!("etcd will replay {writes} from the log, and the result will be compared with the pages."));
+        } else if self.replayed_writes > 0 {
+            let records = counted(self.verified_records, "record");
+            claims.push(format!(
+                "etcd replayed {writes} from the log, and reproduced {records} found on the pages."
+            ));
+        }
+        claims.extend(match self.missing_revisions {
+            0 => None,
+            1 => Some("At least 1 later revision is missing.".to_owned()),
+            count => Some(format!("At least {count} later revisions are missing.")),
+        });
+        claims.extend(match self.writes_left_out {
+            0 => None,
+            1 => Some("1 write in the log is left out.".to_owned()),
+            count => Some(format!("{count} writes in the log are left out.")),
+        });
+        claims
+    }
+
+    /// The sentence that names the file with the keys to review.
+    pub fn review_advice(&self, file: &Path) -> String {
+        let keys = counted(self.keys_to_review, "key");
+        format!(
+            "Review the {keys} in {}. Other keys can be wrong too.",
+            file.display()
+        )
+    }
+
+    /// The keys by resource, as the lines of a table.
+    pub fn table(&self) -> Vec<String> {
+        let rows = self.resources.iter();
+        let rows = rows.map(|row| format!("{:>8}  {}", row.keys, row.resource));
+        (std::iter::once(format!("{:>8}  RESOURCE", "KEYS")).chain(rows)).collect()
+    }
+}
+
+/// Counts keys by resource.
+#[derive(Default)]
+pub(crate) struct Tally(BTreeMap<String, i64>);
+
+impl Tally {
+    pub fn add(&mut self, key: &[u8], change: i64) {
+        let name = resource_of(key).map_or_else(|| OTHER_KEYS.to_owned(), |object| object.resource);
+        *self.0.entry(name).or_default() += change;
+    }
+
+    pub fn into_resources(self) -> Vec<ResourceKeys> {
+        let counts = self.0.into_iter().filter(|(_, keys)| *keys > 0);
+        let resources = counts.map(|(resource, keys)| ResourceKeys {
+            resource,
+            keys: keys.unsigned_abs(),
+        });
+        let mut resources: Vec<_> = resources.collect();
+        resources.sort_by_key(|resource| std::cmp::Reverse(resource.keys));
+        resources
+    }
+}

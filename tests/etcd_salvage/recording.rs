@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs a cluster, and keeps its files as a power cut would find them.
+
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use lab::{PATIENCE, until};
+
+use crate::client::{Acknowledged, Client};
+use crate::etcd::{Etcd, binaries, db_of, free_port};
+
+pub const PAGE_BYTES: usize = 4096;
+/// How many of the last transactions a disk can lose pages of.
+pub const TRANSACTIONS: usize = 20;
+
+/// One member at the moment of the cut.
+pub struct MemberCut {
+    /// Its data directory, without the database and without the first segment of the log.
+    pub directory: PathBuf,
+    /// Its database before and after each of the last transactions.
+    pub images: Vec<Vec<u8>>,
+    /// The bytes of the log before those transactions.
+    pub log_bytes_before: u64,
+    /// The images before and after the compaction, if there was one.
+    pub compaction: (usize, usize),
+}
+
+pub struct Cut {
+    pub members: Vec<MemberCut>,
+    pub acknowledged: Acknowledged,
+}
+
+pub struct Recording {
+    pub quiet: Cut,
+    /// A cut whose last transactions include a compaction.
+    pub compacting: Cut,
+    /// The first member's database from before the raft snapshots that were kept.
+    pub old_database: Vec<u8>,
+    _directory: tempfile::TempDir,
+}
+
+pub struct Cluster {
+    release: &'static str,
+    pub members: Vec<Etcd>,
+    pub directories: Vec<PathBuf>,
+}
+
+impl Cluster {
+    pub fn start(release: &'static str, size: usize, parent: &Path) -> Self {
+        let urls: Vec<_> = (0..size)
+            .map(|_| format!("http://127.0.0.1:{}", free_port()))
+            .collect();
+        let peers = urls
+            .iter()
+            .enumerate()
+            .map(|(n, url)| format!("m{n}={url}"));
+        let peers = peers.collect::<Vec<_>>().join(",");
+        let directories: Vec<_> = (0..size).map(|n| parent.join(format!("m{n}"))).collect();
+        let start = |n: usize| {
+            let flags: [&str; 9] = [
+                &format!("--name=m{n}"),
+                &format!("--listen-peer-urls={}", urls[n]),
+                &format!("--initial-advertise-peer-urls={}", urls[n]),
+                &format!("--initial-cluster={peers}"),
+                // etcd commits by count instead of by time, so the files do not change between requests.
+                "--backend-batch-limit=5",
+                "--backend-batch-interval=1h",
+                "--snapshot-count=500",
+                "--unsafe-no-fsync",
+                // A busy machine must not cause elections.
+                if size > 1 {
+                    "--election-timeout=4000"
+                } else {
+                    "--election-timeout=500"
+                },
+            ];
+            Etcd::start(release, &directories[n], &flags)
+        };
+        let members = std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..size).map(|n| scope.spawn(move || start(n))).collect();
+            threads.into_iter().map(|t| t.join().unwrap()).collect()
+        });
+        Self {
+            release,
+            members,
+            directories,
+        }
+    }
+
+    /// Fills the first segment of each log with large requests that etcd logs and then rejects.
+    pub fn fill_first_segment(&self) {
+        let padding = self.directories[0].with_file_name("padding");
+        fs::write(&padding, vec![b'x'; 2_000_000]).unwrap();
+        while self.directories.iter().any(|data| segments(data).len() < 2) {
+            let done = Command::new(binaries(self.release).etcdctl)
+                .arg(format!("--endpoints=127.0.0.1:{}", self.members[0].port))
+                .args([
+                    "--command-timeout=60s",
+                    "put",
+                    "padding",
+                    "--lease=7fffffff",
+                ])
+                .stdin(File::open(&padding).unwrap())
+                .output();
+            let error = String::from_utf8(done.unwrap().stderr).unwrap();
+            assert!(error.contains("lease not found"), "{error}");
+        }
+    }
+
+    fn wait_until_applied(&self) {
+        let index = |etcd: &Etcd, name: &str| etcd.status()[name].take();
+        let last = index(&self.members[0], "raftIndex");
+        for member in &self.members[1..] {
+            until("the member to apply its log", PATIENCE, || {
+                let applied = index(member, "raftAppliedIndex");
+                (applied == last).then_some(()).ok_or(applied.to_string())
+            })
+            .unwrap();
+        }
+    }
+
+    /// Makes requests until each member has committed enough transactions, and copies the files.
+    pub fn cut(&self, client: &mut Client, name: &str, compacts: bool) -> Cut {
+        self.wait_until_applied();
+        let begin = |data: &PathBuf| MemberCut {
+            directory: data.with_extension(name),
+            images: vec![fs::read(db_of(data)).unwrap()],
+            log_bytes_before: log_bytes(data),
+            compaction: (0, 0),
+        };
+        let mut members: Vec<_> = self.directories.iter().map(begin).collect();
+        let mut has_compacted = !compacts;
+        while members[0].images.len() <= TRANSACTIONS {
+            let compacts = !has_compacted && members[0].images.len() >= TRANSACTIONS / 2;
+            match compacts {
+                true => client.compact(&self.members[0]),
+                false => client.step(&self.members[0]),
+            }
+            self.wait_until_applied();
+            has_compacted |= compacts;
+            for (member, data) in members.iter_mut().zip(&self.directories) {
+                let mut metas = [0; 2 * PAGE_BYTES];
+                File::open(db_of(data))
+                    .unwrap()
+                    .read_exact(&mut metas)
+                    .unwrap();
+                let before = member.images.len() - 1;
+                if !member.images[before].starts_with(&metas) {
+                    member.images.push(fs::read(db_of(data)).unwrap());
+                }
+                if compacts {
+                    member.compaction = (before, member.images.len() - 1);
+                }
+            }
+        }
+        for (member, data) in members.iter().zip(&self.directories) {
+            copy_member(data, &member.directory, false);
+            fs::remove_file(&segments(&member.directory)[0]).unwrap();
+        }
+        let acknowledged = client.acknowledged.clone();
+        Cut {
+            members,
+            acknowledged,
+        }
+    }
+}
+
+impl Recording {
+    /// About 1,700 keys, with conflicts, leases, a compaction every 500 requests and a burst of
+    /// short-lived objects. The log of a long recording keeps about 4,200 entries.
+    pub fn new(release: &'static str, size: usize, seed: u64, is_long: bool) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let cluster = Cluster::start(release, size, directory.path());
+        let (etcd, mut client) = (&cluster.members[0], Client::new(seed));
+        let (objects, burst, rounds) = if is_long {
+            (1500, 700, 5)
+        } else {
+            (300, 50, 1)
+        };
+        (0..objects).for_each(|_| client.create(etcd));
+        let run = |client: &mut Client, rounds: usize| {
+            for _ in 0..rounds {
+                client.steps(etcd, 250);
+                client.compact(etcd);
+                client.steps(etcd, 250);
+            }
+        };
+        run(&mut client, 1);
+        cluster.fill_first_segment();
+        client.steps(etcd, 30);
+        let old_database = fs::read(db_of(&cluster.directories[0])).unwrap();
+        (0..burst).for_each(|_| client.create(etcd));
+        (0..burst).for_each(|_| client.delete_newest(etcd));
+        run(&mut client, rounds);
+        let quiet = cluster.cut(&mut client, "quiet", false);
+        client.steps(etcd, 100);
+        Self {
+            compacting: cluster.cut(&mut client, "compacting", true),
+            quiet,
+            old_database,
+            _directory: directory,
+        }
+    }
+}
+
+/// The segments of a member's log, in order.
+pub fn segments(data: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(data.join("member/wal")).unwrap();
+    let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|end| end == "wal"));
+    paths.sort();
+    paths
+}
+
+/// The used bytes of the last segment.
+pub fn log_bytes(data: &Path) -> u64 {
+    let report = db_report::check_wal(&data.join("member/wal"), None, &|_| ()).unwrap();
+    report.segments.last().unwrap().used_bytes
+}
+
+/// Copies a data directory. Only the last segment can change, so the others are linked.
+pub fn copy_member(from: &Path, to: &Path, with_database: bool) {
+    for name in ["member/snap", "member/wal"] {
+        fs::create_dir_all(to.join(name)).unwrap();
+    }
+    let copy_of = |path: &Path| to.join(path.strip_prefix(from).unwrap());
+    for file in fs::read_dir(from.join("member/snap")).unwrap() {
+        let path = file.unwrap().path();
+        if with_database || path != db_of(from) {
+            fs::copy(&path, copy_of(&path)).unwrap();
+        }
+    }
+    let mut segments = segments(from);
+    let last = segments.pop().unwrap();
+    for path in segments {
+        fs::hard_link(&path, copy_of(&path)).unwrap();
+    }
+    let mut copy = File::create(copy_of(&last)).unwrap();
+    std::io::copy(
+        &mut File::open(&last).unwrap().take(log_bytes(from)),
+        &mut copy,
+    )
+    .unwrap();
+    copy.set_len(fs::metadata(&last).unwrap().len()).unwrap();
+}
