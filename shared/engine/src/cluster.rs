@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
+use cluster::access::api::etcdctl::PodAsker;
 use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts};
 use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use cluster::observe::{ObserveOptions, observe};
@@ -32,6 +33,7 @@ pub struct Cluster {
     backend: Rc<dyn Backend>,
     settings: Settings,
     known: RefCell<Option<Discovery>>,
+    avoids_helper_pod: bool,
 }
 
 /// What the first observation found, so that later ones need no discovery.
@@ -42,6 +44,7 @@ struct Discovery {
     report: AccessReport,
     tls: TlsMaterial,
     streams: Option<Arc<dyn StreamFactory>>,
+    etcdctl: Option<PodAsker>,
     login: Option<cluster::access::Login>,
     seeds: Vec<Endpoint>,
     processes: Vec<ProcessObservation>,
@@ -59,7 +62,20 @@ impl Cluster {
                 ..settings
             },
             known: RefCell::new(None),
+            avoids_helper_pod: false,
         }
+    }
+
+    /// Uses the pods' etcdctl instead of starting a helper pod to read a client certificate.
+    #[must_use]
+    pub fn without_helper_pod(mut self) -> Self {
+        self.avoids_helper_pod = true;
+        self
+    }
+
+    /// The pods' etcdctl, if that is the only way to the members. [`client`](Self::client) then fails.
+    pub fn etcdctl(&self) -> Option<PodAsker> {
+        self.known.borrow().as_ref()?.etcdctl.clone()
     }
 
     /// A cluster that is reached in the same way, and about which nothing is known yet.
@@ -136,7 +152,7 @@ impl Cluster {
         hashes: bool,
     ) -> Result<Observation, ShownError> {
         let mut access = self.backend.access(self.settings.clone()).await?;
-        if access.etcdctl.is_some() && self.settings.via.is_none() {
+        if access.etcdctl.is_some() && self.settings.via.is_none() && !self.avoids_helper_pod {
             // Without a certificate, health runs the pods' etcdctl. A snapshot and the lock need
             // connections.
             let settings = Settings {
@@ -161,6 +177,7 @@ impl Cluster {
             report: access.report.clone(),
             tls: access.tls.clone(),
             streams: access.streams.clone(),
+            etcdctl: access.etcdctl.clone(),
             login: access.login.clone(),
             seeds: access.seeds.clone(),
             processes: Vec::new(),
@@ -264,7 +281,7 @@ async fn ask_again(
         seeds: known.seeds,
         tls: known.tls,
         streams: known.streams,
-        etcdctl: None,
+        etcdctl: known.etcdctl.as_ref().map(PodAsker::afresh),
         manifest_folders: Vec::new(),
         login: known.login,
         processes,

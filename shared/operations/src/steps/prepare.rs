@@ -90,7 +90,7 @@ pub struct MoveLeader {
 }
 
 impl MoveLeader {
-    fn successor<'a>(&self, operation: &'a impl OnCluster) -> Option<MemberView<'a>> {
+    pub fn successor<'a>(&self, operation: &'a impl OnCluster) -> Option<MemberView<'a>> {
         let candidate = operation.candidate();
         let others = candidate.survivors().filter(|m| Some(m.id()) != self.from);
         let progress = |m: &&MemberView<'_>| {

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{
-    Alarm, HashKv, ListedMember, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Status,
+    Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
+    Status,
 };
 use futures_util::future::join;
 use tokio::sync::OnceCell;
@@ -75,6 +76,32 @@ impl PodAsker {
             dial_timeout,
             command_timeout,
             batch: Arc::default(),
+        }
+    }
+
+    /// The same pods, without the answers that they have already given.
+    #[must_use]
+    pub fn afresh(&self) -> Self {
+        Self {
+            batch: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Runs a command that changes something at one endpoint, and waits up to `timeout` for it.
+    pub async fn call(
+        &self,
+        endpoint: &Endpoint,
+        command: &[&str],
+        timeout: Duration,
+    ) -> Result<(), ProbeError> {
+        let patient = Self {
+            command_timeout: timeout,
+            ..self.clone()
+        };
+        match patient.tell(endpoint, command, |_| Ok(())).await {
+            Probe::Failed { error } => Err(error),
+            _ => Ok(()),
         }
     }
 
