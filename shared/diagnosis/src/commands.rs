@@ -52,7 +52,7 @@ impl Commands<'_> {
         self.ours("kubectl etcd-health")
     }
 
-    pub(crate) fn defrag_command(&self) -> String {
+    pub fn defrag_command(&self) -> String {
         self.ours("kubectl etcd-replace defrag")
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::human::human_bytes;
 
 use crate::blockers::{Candidate, quorum};
-use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
+use crate::model::{AlarmKind, Distribution, MemberId, Refusal, RefusalId};
 use crate::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
@@ -159,9 +159,31 @@ impl ClusterView<'_> {
             })
     }
 
-    /// The refusal to disarm the alarm. `largest` describes what uses the space.
-    pub fn over_quota(&self, largest: &[String]) -> Option<Refusal> {
-        let member = self.voters().find(|member| member.is_nearly_full())?;
+    /// The refusal to rewrite the only copy of the data when no snapshot can be taken.
+    pub fn defrag_without_snapshot(&self) -> Option<Refusal> {
+        let refusal = Refusal::new(
+            RefusalId::SnapshotFailed,
+            "the only member has the only copy of the data, and the etcdctl in its pod cannot send a snapshot",
+            "Use ssh or a client certificate, or run the command on the node.",
+        );
+        let command = self.commands().over_ssh("kubectl etcd-replace defrag");
+        (self.quorum.voters == 1).then(|| refusal.with([command]))
+    }
+
+    /// The refusal to disarm the alarm. `only` is the member to which the run was limited, and `largest`
+    /// describes what uses the space.
+    pub fn over_quota(&self, only: Option<MemberId>, largest: &[String]) -> Option<Refusal> {
+        let full = || self.voters().filter(|member| member.is_nearly_full());
+        let Some(member) = full().find(|member| only.is_none_or(|id| id == member.id())) else {
+            let sentence = format!(
+                "the alarm stays active, because these members are still nearly full: {}",
+                labels(full())
+            );
+            let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
+            return full()
+                .next()
+                .map(|_| refusal.with([self.commands().defrag_command()]));
+        };
         let (size, quota) = (member.database_bytes(), member.quota_bytes()?);
         let new = size
             .max(quota)
@@ -186,8 +208,12 @@ impl ClusterView<'_> {
             human_bytes(quota.cast_signed())
         );
         let uses: String = largest.iter().map(|line| format!("\n  {line}")).collect();
+        let uses = match uses.is_empty() {
+            true => "To see what uses the space, add `--ssh` or a client certificate, so that a snapshot can be read.".to_owned(),
+            false => format!("Before the compaction, these used the most space:{uses}"),
+        };
         let remedy = format!(
-            "No key was deleted. Before the compaction, these used the most space:{uses}\nDelete what you do \
+            "No key was deleted. {uses}\nDelete what you do \
              not need, which works during the alarm. Or raise the quota, one member at a time: {setting}. \
              Then run this command again."
         );

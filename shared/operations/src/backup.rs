@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::make_private_folder;
+use cli::system::{make_private_folder, sync_folder};
 use diagnosis::model::{ClusterId, Distribution};
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
@@ -54,6 +54,12 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         run,
     );
     let observation = context.cluster.observe_without_hashes().await?;
+    if context.cluster.etcdctl().is_some() {
+        return Err(ShownError::usage(
+            "the etcdctl in a pod cannot send a snapshot to this machine",
+        )
+        .hinted("omit `--via api-exec`"));
+    }
     let view = ClusterView::new(&observation);
     let source = view
         .own()
@@ -102,6 +108,14 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
             ))
         }
         other => other.into_error(),
+    })?;
+    // The new name must survive a power failure too.
+    sync_folder(path.parent().unwrap_or(&path)).map_err(|error| {
+        ShownError::failed(format!(
+            "cannot sync the directory of \"{}\"",
+            path.display()
+        ))
+        .caused_by(error)
     })?;
     let content = saved.report.state.and_then(|state| state.content);
     Ok(Backup {

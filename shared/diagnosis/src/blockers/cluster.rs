@@ -186,9 +186,9 @@ fn alarm(
 }
 
 fn no_space(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let remedy = "Compact, defragment and disarm the alarm first. The health report has the \
-                  commands.";
-    alarm(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)
+    let remedy = "Clear the alarm first. The health report says if anything prevents that.";
+    let refusal = alarm(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
+    Some(refusal.with([candidate.view.commands().defrag_command()]))
 }
 
 fn corrupt(candidate: &Candidate<'_>) -> Option<Refusal> {

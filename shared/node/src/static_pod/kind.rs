@@ -137,9 +137,9 @@ fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let refusal = Refusal::new(
         RefusalId::Nospace,
         "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
-        "compact, defragment and disarm first, as etcd-health says, or work on the node itself with `--via local`",
+        "clear the alarm first, or work on the node itself with `--via local`",
     );
-    Some(refusal.with([Commands(request.observation).health_command()]))
+    Some(refusal.with([Commands(request.observation).defrag_command()]))
 }
 
 /// Returns the status of a Ready node. It waits briefly for a kubelet that has just started, but not for

@@ -2,6 +2,7 @@
 
 //! `defrag`: frees space in the members' databases, and clears a NOSPACE alarm.
 
+mod calls;
 mod operation;
 mod report;
 mod steps;

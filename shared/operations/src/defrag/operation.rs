@@ -10,12 +10,12 @@ use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run, load_all};
 use engine::{
-    Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
 };
 use futures_util::future::join_all;
 use node::view::LockHolder;
 
-use super::steps::{Compact, Defragment, Disarm, Verify};
+use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
 use crate::nodes;
 use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
 
@@ -50,8 +50,7 @@ impl Defrag {
     /// Selects the member `name`, or else all members that are worth defragmenting. An unfinished run
     /// on the same cluster is continued.
     pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
-        let cluster = environment.cluster();
-        let observation = cluster.observe_without_hashes().await?;
+        let (cluster, observation) = connect(&environment, name.is_some()).await?;
         let id = observation
             .cluster_id
             .map(|id| id.to_string())
@@ -88,8 +87,7 @@ impl Defrag {
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
-        let cluster = environment.cluster();
-        let observation = cluster.observe_without_hashes().await?;
+        let (cluster, observation) = connect(&environment, run.old_id.is_some()).await?;
         run.check_cluster(&observation)?;
         let context = Context::new(
             cluster,
@@ -121,11 +119,10 @@ impl Defrag {
             free_bytes: free_bytes(&context, &observation, member).await,
         }))
         .await;
-        let lock = context
-            .cluster
-            .lock_holder(&observation)
-            .await
-            .unwrap_or_default();
+        let lock = match context.cluster.etcdctl() {
+            Some(_) => None,
+            None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
+        };
         Self {
             foreign_lock: lock.filter(|holder| holder.run != run.run),
             opened: engine::stamp(jiff::Timestamp::now()),
@@ -145,6 +142,11 @@ impl Defrag {
         !self.members.is_empty() || self.context.has_begun()
     }
 
+    /// The pods' etcdctl can neither hold the lock nor send a snapshot to this machine.
+    pub(super) fn uses_etcdctl(&self) -> bool {
+        self.context.cluster.etcdctl().is_some()
+    }
+
     /// etcd writes the new database beside the old one, and older releases panic if that fails.
     fn no_room(&self, member: &Member) -> Option<Refusal> {
         let needed = self.view().member(member.id)?.bytes_in_use() + MARGIN_BYTES;
@@ -158,9 +160,30 @@ impl Defrag {
         Some(Refusal::new(
             RefusalId::NoRoom,
             sentence,
-            "Free up space on that disk.",
+            "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
         ))
     }
+}
+
+/// Starts a helper pod only if it is needed for a certificate, etcd can store it, and there is work.
+async fn connect(
+    environment: &Environment,
+    is_named: bool,
+) -> Result<(Cluster, Observation), ShownError> {
+    let cluster = environment.cluster().without_helper_pod();
+    let observation = cluster.observe_without_hashes().await?;
+    let view = ClusterView::new(&observation);
+    if cluster.etcdctl().is_none()
+        || view.has_nospace_alarm()
+        || !view
+            .voters()
+            .any(|member| member.needs_defrag() || (is_named && member.may_shrink()))
+    {
+        return Ok((cluster, observation));
+    }
+    let cluster = environment.cluster();
+    let observation = cluster.observe_without_hashes().await?;
+    Ok((cluster, observation))
 }
 
 async fn free_bytes(
@@ -197,21 +220,21 @@ impl Operation for Defrag {
         if !self.has_work() {
             return Vec::new();
         }
-        let mut steps: Steps<Self> = vec![
-            Box::new(Observe {
-                effect: "Check every member. This changes nothing.".to_owned(),
-            }),
-            Box::new(Lock { data_dir: None }),
-            Box::new(Snapshot {
+        let mut steps: Steps<Self> = vec![Box::new(Observe {
+            effect: "Check every member. This changes nothing.".to_owned(),
+        })];
+        if !self.uses_etcdctl() {
+            steps.push(Box::new(Lock { data_dir: None }));
+            steps.push(Box::new(Snapshot {
                 stamp: self.opened.clone(),
-            }),
-            Box::new(Compact),
-        ];
+            }));
+        }
+        steps.push(Box::new(Compact));
         for (position, member) in self.members.iter().enumerate() {
             if position + 1 == self.members.len() {
-                steps.push(Box::new(MoveLeader {
+                steps.push(Box::new(Transfer(MoveLeader {
                     from: Some(member.id),
-                }));
+                })));
             }
             steps.push(Box::new(Defragment(member.clone())));
         }
@@ -252,6 +275,9 @@ impl OnCluster for Defrag {
 
     fn refusals(&self) -> Vec<Refusal> {
         let mut found = self.view().defrag_blockers();
+        if self.uses_etcdctl() {
+            found.extend(self.view().defrag_without_snapshot());
+        }
         found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
         found.extend(
             self.members

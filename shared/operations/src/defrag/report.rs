@@ -64,6 +64,7 @@ impl Defrag {
         let notes = [
             (!self.has_work()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
             among(&|_| view.quorum.voters < 3).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
+            among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
             among(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
@@ -125,6 +126,12 @@ impl Defrag {
             Some(why) => report
                 .warnings
                 .push(format!("the members' data could not be compared: {why}")),
+        }
+        if self.uses_etcdctl() {
+            report.warnings.push(
+                "no snapshot was taken, because only the pods' etcdctl could reach the members"
+                    .to_owned(),
+            );
         }
         report.details =
             json!({ "members": members, "is_data_compared": self.not_compared.is_none() });

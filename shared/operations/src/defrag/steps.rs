@@ -8,13 +8,13 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::human::{counted, human_bytes};
 use base::retry::Retry;
-use cluster::etcd::EtcdError;
 use diagnosis::model::{AlarmKind, RefusalId};
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
 use etcd_files::{CheckOptions, check_file};
 
 use super::Defrag;
+use super::calls::{Calls, test_write};
 use super::operation::Member;
 use crate::steps::{MoveLeader, OnCluster as _};
 
@@ -47,20 +47,46 @@ impl Step<Defrag> for Compact {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        let context = &defrag.context;
-        let revision = context.survivor().await?.read(false).await?.header.revision;
-        // Each member responds when its own compaction has finished, even if it rejects the repeat.
-        for member in defrag.view().voters() {
-            context.may_change().await?;
-            let client = context.cluster.client(member.endpoint()).await?;
-            match client
-                .with_timeout(context.options.wait())
-                .compact(revision)
-                .await
-            {
-                Err(EtcdError::Server { message, .. })
-                    if message.contains("has been compacted") => {}
-                other => other?,
+        defrag.recheck().await?;
+        let view = defrag.view();
+        let revision = view
+            .revision()
+            .ok_or_else(|| defrag.context.no_survivor())?;
+        for member in view.voters() {
+            let calls = Calls::to(&defrag.context, member.endpoint()).await?;
+            calls.compact(revision).await?;
+        }
+        defrag.observe(false).await
+    }
+}
+
+/// The shared transfer of the leadership, which here also works through etcdctl.
+pub struct Transfer(pub MoveLeader);
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Transfer {
+    fn id(&self) -> StepId {
+        StepId::MoveLeader
+    }
+
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        self.0.is_done(defrag)
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        self.0.describe(defrag)
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        let view = defrag.view();
+        let leader = self.0.from.and_then(|id| view.member(id));
+        if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {
+            let calls = Calls::to(&defrag.context, leader.endpoint()).await?;
+            if let Err(error) = calls.move_leader(successor.id()).await {
+                defrag.context.warn(&format!(
+                    "the leader could not be moved, so requests may wait during its pause: {}",
+                    error.message()
+                ));
             }
         }
         defrag.observe(false).await
@@ -104,7 +130,7 @@ impl Step<Defrag> for Defragment {
         let Member { id, name, .. } = &self.0;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
-        let transfer = MoveLeader { from: Some(*id) };
+        let transfer = Transfer(MoveLeader { from: Some(*id) });
         if !transfer.is_done(defrag) {
             transfer.run(defrag).await?;
         }
@@ -112,22 +138,19 @@ impl Step<Defrag> for Defragment {
         let member = view
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
-        context.may_change().await?;
-        let client = context.cluster.client(member.endpoint()).await?;
+        let calls = Calls::to(context, member.endpoint()).await?;
         // The member continues after a client's timeout, so an error must never lead to the next one.
-        let failed = |error: EtcdError| {
+        let failed = |error: ShownError| {
             ShownError::failed(format!("the defragmentation of {name} did not finish"))
-                .caused_by(error)
+                .caused_by(error.message())
                 .hinted(format!(
                     "No other member was paused. Check this one before you resume:\n  {}",
                     context.options.health_command()
                 ))
         };
-        client
-            .with_timeout(context.options.wait())
-            .defragment()
-            .await
-            .map_err(failed)?;
+        let progress = context.progress("rewriting the database", None);
+        calls.defragment().await.map_err(failed)?;
+        drop(progress);
         let (_progress, began) = (
             context.progress("waiting for the member to catch up", None),
             Instant::now(),
@@ -173,10 +196,8 @@ impl Step<Defrag> for Disarm {
         defrag.recheck().await?;
         let (context, view) = (&defrag.context, defrag.view());
         if view.voters().any(|member| member.is_nearly_full()) {
-            if context.run().old_id.is_some() {
-                context.warn("only one member was defragmented. Run the command without a name to include all");
-            }
-            view.over_quota(&largest_prefixes(defrag).await)
+            let only = context.run().old_id;
+            view.over_quota(only, &largest_prefixes(defrag).await)
                 .map_or(Ok(()), refuse)?;
         }
         for alarm in view
@@ -184,8 +205,8 @@ impl Step<Defrag> for Disarm {
             .into_iter()
             .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
         {
-            context.may_change().await?;
-            context.survivor().await?.disarm(alarm).await?;
+            let calls = Calls::to(context, context.survivor_endpoint()?).await?;
+            calls.disarm(alarm).await?;
             context.write(Event::Disarmed {
                 id: alarm.member_id,
             })?;
@@ -234,8 +255,7 @@ impl Step<Defrag> for Verify {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let effect =
-            "Test a write, check that all members hold the same data, and release the lock.";
+        let effect = "Test a write, and check that all members hold the same data.";
         StepText::new(
             effect,
             [defrag.candidate().etcdctl("endpoint hashkv --cluster")],
@@ -243,7 +263,7 @@ impl Step<Defrag> for Verify {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        defrag.context.test_write().await?;
+        test_write(&mut defrag.context).await?;
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
             defrag.observation = defrag.context.observe(true).await?;

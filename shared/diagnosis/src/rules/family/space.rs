@@ -85,9 +85,8 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
 /// another one is missing, and never the last good copy.
 fn defragment(view: &ClusterView<'_>, finding: Finding, is_worth_it: bool) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
-        return finding.remedied(
-            "Wait until every member is healthy, then compact and defragment one at a time.",
-        );
+        return finding
+            .remedied("Wait until every member is healthy, then defragment one at a time.");
     }
     finding.with_commands(is_worth_it.then(|| view.commands().defrag_command()))
 }

@@ -130,7 +130,14 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
         let affected = group_by(view.own(), |m| {
-            m.version().filter(|v| releases.contains(*v))
+            // The end of life already says to upgrade.
+            let is_covered = |v| {
+                *severity == Severity::Info
+                    && rule.id != END_OF_LIFE.id
+                    && releases::END_OF_LIFE.contains(v)
+            };
+            m.version()
+                .filter(|v| releases.contains(*v) && !is_covered(*v))
         });
         if !affected.is_empty() {
             let finding = rule.finding(Subject::Cluster, *cause).rated(*severity);

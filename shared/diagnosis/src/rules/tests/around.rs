@@ -6,7 +6,7 @@ use crate::model::{
     CertificateFacts, ListSource, MetricSample, Observation, Probe, ProbeErrorKind, ProcessState,
     Severity, Verdict, Via,
 };
-use crate::rules::assess;
+use crate::rules::{Commands, assess};
 use crate::testing::*;
 
 fn with_certificate(index: usize, change: impl Fn(&mut CertificateFacts)) -> Observation {
@@ -419,15 +419,10 @@ fn etcdctl_commands_carry_the_flags_that_etcdctl_knows() {
     for member in &mut observation.members {
         member.process = None;
     }
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).status {
-        value.db_size_bytes = 300 << 20;
-    }
     assert_eq!(
-        findings(observation)[0].remedy.commands,
-        [
-            "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 ETCDCTL_CACERT=/pki/ca.pem \
-             ETCDCTL_CERT=/pki/cert.pem ETCDCTL_KEY=/pki/key.pem etcdctl --command-timeout=10m defrag"
-        ]
+        Commands(&observation).etcdctl(Some(id(2)), "alarm list"),
+        "ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://10.0.0.2:2379 ETCDCTL_CACERT=/pki/ca.pem \
+             ETCDCTL_CERT=/pki/cert.pem ETCDCTL_KEY=/pki/key.pem etcdctl alarm list"
     );
 }
 

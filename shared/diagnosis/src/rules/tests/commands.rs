@@ -3,8 +3,8 @@
 //! Remedies as they are pasted: with the access in use, and right for whatever runs the member.
 
 use crate::model::{
-    Distribution, EtcdPlace, Finding, KubernetesObservation, MemberObservation, Observation, Probe,
-    ProbeErrorKind, ProcessKind, ProcessState, Via,
+    Distribution, EtcdPlace, Finding, KubernetesObservation, Observation, Probe, ProbeErrorKind,
+    ProcessKind, ProcessState, Via,
 };
 use crate::rules::Commands;
 use crate::testing::*;
@@ -30,12 +30,6 @@ fn in_pods(observation: &mut Observation, source: Distribution) {
         }),
         ..KubernetesObservation::default()
     });
-}
-
-fn large_and_empty(member: &mut MemberObservation) {
-    if let Probe::Answered { value, .. } = &mut member.status {
-        value.db_size_bytes = 300 << 20;
-    }
 }
 
 /// The commands of the only finding.
@@ -73,13 +67,12 @@ fn kubectl_speaks_to_the_cluster_in_use() {
     ] {
         flags.insert(name.to_owned(), format!("/pki/{file}"));
     }
-    large_and_empty(at(&mut observation, 2));
     assert_eq!(
-        commands(observation.clone()),
-        [format!(
+        Commands(&observation).etcdctl(Some(id(2)), "alarm list"),
+        format!(
             "{OF_KUBE} exec --namespace kube-system etcd-n2 -- etcdctl --cacert=/pki/ca.crt \
-             --cert=/pki/server.crt --key=/pki/server.key --command-timeout=10m defrag"
-        )]
+             --cert=/pki/server.crt --key=/pki/server.key alarm list"
+        )
     );
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
@@ -93,13 +86,10 @@ fn kubectl_speaks_to_the_cluster_in_use() {
 
 #[test]
 fn a_docker_context_is_named_for_it_has_the_certificates() {
-    let mut observation = with_flags(&["--docker-context prod"]);
-    large_and_empty(at(&mut observation, 2));
+    let observation = with_flags(&["--docker-context prod"]);
     assert_eq!(
-        commands(observation),
-        [
-            "docker --context prod exec --env ETCDCTL_API=3 etcd etcdctl --command-timeout=10m defrag"
-        ]
+        Commands(&observation).etcdctl(Some(id(2)), "alarm list"),
+        "docker --context prod exec --env ETCDCTL_API=3 etcd etcdctl alarm list"
     );
 }
 

@@ -6,7 +6,7 @@ use crate::model::{
     Alarm, AlarmKind, Finding, MemberId, Observation, Probe, ProbeErrorKind, Severity, Status,
     Subject, Verdict,
 };
-use crate::rules::assess;
+use crate::rules::{Commands, assess};
 use crate::testing::*;
 
 fn with_hashes(size: usize, hashes: &[(usize, u32)]) -> Observation {
@@ -138,20 +138,13 @@ fn with_alarm(member_id: MemberId, kind: AlarmKind) -> Observation {
 }
 
 #[test]
-fn nospace_says_how_to_win_space_with_the_leader_last() {
+fn nospace_advises_defrag() {
     let finding = &findings(with_alarm(id(2), AlarmKind::NoSpace))[0];
     assert_eq!(finding.id, "alarm-nospace");
     assert_eq!(finding.severity, Severity::Critical);
-    let commands = &finding.remedy.commands;
     assert_eq!(
-        commands,
-        &[
-            etcdctl(2, "compact 1000"),
-            etcdctl(2, "--command-timeout=10m defrag"),
-            etcdctl(3, "--command-timeout=10m defrag"),
-            etcdctl(1, "--command-timeout=10m defrag"),
-            etcdctl(1, "alarm disarm"),
-        ]
+        finding.remedy.commands,
+        ["kubectl etcd-replace defrag --docker-host 'ssh://root@{address}'"]
     );
 }
 
@@ -367,11 +360,8 @@ fn nothing_is_defragmented_while_a_member_is_missing() {
 #[test]
 fn beside_others_on_its_machine_a_member_is_asked_at_its_own_port() {
     let mut observation = cluster(3);
-    set_size(&mut observation, 2, 1000, 100, 0);
     at(&mut observation, 2).endpoint = Some("https://10.0.0.2:22379".to_owned());
-    let finding = &findings(observation)[0];
-    assert_eq!(finding.id, "db-fragmented");
-    let command = &finding.remedy.commands[0];
+    let command = Commands(&observation).etcdctl(Some(id(2)), "alarm list");
     assert!(
         command.contains(" --env ETCDCTL_ENDPOINTS=https://10.0.0.2:22379 "),
         "{command}"

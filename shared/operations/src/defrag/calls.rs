@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The requests of a defragmentation, over a connection or through the etcdctl of the members' pods.
+//!
+//! During a NOSPACE alarm, no helper pod can be created to read a client certificate. With only a
+//! kubeconfig and an image that has no shell, etcdctl is then the only way to the members.
+
+use base::error::ShownError;
+use cluster::access::api::etcdctl::PodAsker;
+use cluster::etcd::{Endpoint, EtcdClient, EtcdError};
+use diagnosis::model::{Alarm, MemberId};
+use engine::lock::key::KEY;
+use engine::{Context, Failure};
+
+/// A way to one member.
+pub(super) struct Calls<'a> {
+    context: &'a Context,
+    route: Route,
+}
+
+enum Route {
+    Client(Box<EtcdClient>),
+    Etcdctl(PodAsker, Endpoint),
+}
+
+impl<'a> Calls<'a> {
+    /// Fails unless the run may change the cluster.
+    pub async fn to(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
+        context.may_change().await?;
+        let route = match context.cluster.etcdctl() {
+            Some(pods) => {
+                let endpoint = Endpoint::parse(endpoint, true);
+                Route::Etcdctl(pods, endpoint?)
+            }
+            None => {
+                let client = context.cluster.client(endpoint).await?;
+                Route::Client(Box::new(client.with_timeout(context.options.wait())))
+            }
+        };
+        Ok(Self { context, route })
+    }
+
+    async fn send(
+        &self,
+        words: &[&str],
+        request: impl AsyncFnOnce(&EtcdClient) -> Result<(), EtcdError>,
+    ) -> Result<(), ShownError> {
+        match &self.route {
+            Route::Client(client) => Ok(request(client).await?),
+            Route::Etcdctl(pods, endpoint) => {
+                let sent = pods.call(endpoint, words, self.context.options.wait());
+                sent.await
+                    .map_err(|error| ShownError::failed(error.message))
+            }
+        }
+    }
+
+    /// A member responds when its own compaction has finished, even if it rejects a repeated one.
+    pub async fn compact(&self, revision: i64) -> Result<(), ShownError> {
+        let words = ["compact", "--physical", &revision.to_string()];
+        let sent = self.send(&words, async |client| client.compact(revision).await);
+        sent.await.or_else(|error| {
+            let mut texts = error.causes().iter().map(String::as_str);
+            let is_repeat = |text: &str| text.contains("has been compacted");
+            match is_repeat(error.message()) || texts.any(is_repeat) {
+                true => Ok(()),
+                false => Err(error),
+            }
+        })
+    }
+
+    pub async fn defragment(&self) -> Result<(), ShownError> {
+        self.send(&["defrag"], async |client| client.defragment().await)
+            .await
+    }
+
+    pub async fn move_leader(&self, to: MemberId) -> Result<(), ShownError> {
+        let words = ["move-leader", &to.to_string()];
+        self.send(&words, async |client| client.move_leader(to).await)
+            .await
+    }
+
+    /// etcdctl disarms every alarm, so the caller must have checked that there is no CORRUPT alarm.
+    pub async fn disarm(&self, alarm: Alarm) -> Result<(), ShownError> {
+        let request = async |client: &EtcdClient| client.disarm(alarm).await.map(drop);
+        self.send(&["alarm", "disarm"], request).await
+    }
+}
+
+/// Shows that etcd accepts writes.
+pub(super) async fn test_write(context: &mut Context) -> Result<(), Failure> {
+    let Some(pods) = context.cluster.etcdctl() else {
+        return context.test_write().await;
+    };
+    let endpoint = Endpoint::parse(context.survivor_endpoint()?, true)?;
+    let key = format!("{KEY}-write-test");
+    for words in [&["put", &key, "1"][..], &["del", &key]] {
+        let sent = pods.call(&endpoint, words, context.options.wait()).await;
+        sent.map_err(|error| ShownError::failed("the test write failed").caused_by(error.message))?;
+    }
+    Ok(())
+}
