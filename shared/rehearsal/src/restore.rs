@@ -24,6 +24,9 @@ pub async fn restore(
         path: snapshot.display().to_string(),
         why,
     };
+    let unpacked =
+        archive::Temporary::unpack(snapshot).map_err(|error| failed(error.causes().join(": ")))?;
+    let snapshot = unpacked.as_ref().map_or(snapshot, |file| file.path());
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;
     let mounted = request::mount(&volume, request::SNAPSHOT_VOLUME);

@@ -31,7 +31,7 @@ Exit codes:
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DbArgs {
-    /// A db file, a snapshot, a WAL, a raft snapshot, or a data directory
+    /// A db file, a snapshot (also in a zip or gzip file of up to 16 GiB), a WAL, a raft snapshot, or a data directory
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub path: PathBuf,
     /// The WAL directory, if etcd runs with --wal-dir
@@ -73,10 +73,16 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
         },
         wal_dir: args.wal_dir.clone(),
     };
-    let bar = printer.progress("reading the pages", inspect_bytes(&args.path));
-    let report = inspect(&args.path, &options, &follow(&bar));
+    let spinner = printer.progress("opening the file", None);
+    let unpacked = archive::Temporary::unpack(&args.path);
+    spinner.finish_and_clear();
+    let unpacked = unpacked?;
+    let path = unpacked.as_ref().map_or(&*args.path, |file| file.path());
+    let bar = printer.progress("reading the pages", inspect_bytes(path));
+    let report = inspect(path, &options, &follow(&bar));
     bar.finish_and_clear();
-    let report = report?;
+    let mut report = report?;
+    report.path = args.path.display().to_string();
     if let Some(target) = args.upgrade_to {
         let report = upgrade::files(&args.path, args.wal_dir.as_deref(), &report, target);
         return Ok(upgrade::print(

@@ -12,7 +12,7 @@ use engine::Failure;
 use node::LOCK_FILE;
 
 use super::Recovery;
-use super::files::{check_database, identity, sound};
+use super::files::{identity, sound};
 use super::member::Member;
 use super::plan::rejoins;
 use engine::refuse;
@@ -25,7 +25,7 @@ impl Recovery {
         let Some(path) = &self.record.choices.snapshot else {
             return Ok(());
         };
-        let report = check_database(path, &self.context).await?;
+        let report = self.check_backup(path, &self.unpacked_snapshot()).await?;
         let problem = match (sound(&report), &report.trailer) {
             (Some(_), Some(_)) => {
                 self.snapshot = Some(report);
@@ -34,7 +34,7 @@ impl Recovery {
             (Some(_), None) => {
                 "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
             }
-            (None, _) => "is truncated, corrupt or not an uncompressed etcd snapshot",
+            (None, _) => "is truncated, corrupt or not an etcd snapshot",
         };
         let path = path.to_string_lossy();
         let refusal = Refusal::new(

@@ -240,7 +240,7 @@ pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ShownError> + Send + 'static,
 ) -> Result<T, ShownError> {
     let result = tokio::task::spawn_blocking(work).await;

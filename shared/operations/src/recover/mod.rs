@@ -6,6 +6,7 @@
 //! then stops the members, replays the best log on a copy, restores the result as a new cluster of
 //! one member, and joins the others with the steps of a replacement.
 
+mod backups;
 mod checks;
 mod distributions;
 mod evidence;

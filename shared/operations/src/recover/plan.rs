@@ -39,7 +39,7 @@ impl Recovery {
         let mut plan = Plan::default();
         match self.prepare(&mut plan).await {
             Ok(()) => self.context.run_mut().place = self.first().reached()?.0.view.place.clone(),
-            Err(Failure::Refused(refusals)) => plan.refusals = refusals,
+            Err(Failure::Refused(refusals)) => plan.refusals = self.with_backups(refusals).await,
             Err(failure) => return Err(failure.into_error()),
         }
         self.record.promised_no_loss = plan.loss == Some(Loss::None);

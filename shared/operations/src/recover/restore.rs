@@ -41,10 +41,12 @@ impl Recovery {
                 std::fs::rename(copy, &path).map_err(local_error(&path))?;
                 Ok((path, base.revision))
             }
-            (None, _) => Ok((
-                self.record.choices.snapshot.clone().unwrap_or(path),
-                base.revision,
-            )),
+            // The unpacked copy would disappear with the other copies.
+            (None, _) if self.unpacked_snapshot().exists() => {
+                std::fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
+                Ok((path, base.revision))
+            }
+            (None, _) => Ok((self.snapshot_file().unwrap_or(path), base.revision)),
         }
     }
 
@@ -107,11 +109,7 @@ impl Recovery {
             .progress("copying the log and the database", Some(0));
         match (
             base,
-            self.record
-                .choices
-                .snapshot
-                .as_ref()
-                .zip(self.snapshot.as_ref()),
+            self.snapshot_file().as_ref().zip(self.snapshot.as_ref()),
         ) {
             (BaseData::Member(member), _) => {
                 wanted.insert(0, (member, "snap/db".to_owned(), u64::MAX))

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! An unpacked snapshot that is only needed while the command runs.
+
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+use tempfile::NamedTempFile;
+
+use crate::unpack::{Format, extract, failure};
+
+/// A private file in the system's temporary directory. It is removed on drop.
+pub struct Temporary {
+    path: PathBuf,
+    _file: Box<dyn Send + Sync>,
+}
+
+impl Temporary {
+    /// Unpacks the snapshot in `archive`. Returns `None` if that is not a zip or gzip file.
+    ///
+    /// # Errors
+    /// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
+    pub fn unpack(archive: &Path) -> Result<Option<Self>, ShownError> {
+        let Some(format) = Format::of(archive) else {
+            return Ok(None);
+        };
+        let unpack = || {
+            let (mut file, name) = NamedTempFile::new()?.into_parts();
+            let (path, name) = path_of(&file, name);
+            extract(archive, format, &mut file, &std::env::temp_dir())?;
+            Ok(Some(Self {
+                path,
+                _file: Box::new((file, name)),
+            }))
+        };
+        unpack().map_err(|error| failure(archive, &error))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+/// On Linux the name is removed at once, so that not even a killed process leaves Secrets behind.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+fn path_of(
+    file: &std::fs::File,
+    name: tempfile::TempPath,
+) -> (PathBuf, Option<tempfile::TempPath>) {
+    #[cfg(target_os = "linux")]
+    {
+        use std::os::fd::AsRawFd as _;
+        let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
+        if path.exists() {
+            return (path, None);
+        }
+    }
+    (name.to_path_buf(), Some(name))
+}

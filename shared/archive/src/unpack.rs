@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the snapshot in an archive, and copies it within the limits.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Read, Write as _};
+use std::path::Path;
+
+use base::error::ShownError;
+use base::human::human_bytes;
+use cli::system::{free_bytes, private_file};
+use flate2::read::{DeflateDecoder, MultiGzDecoder};
+use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipArchiveEntryWayfinder};
+
+type Zip = ZipArchive<FileReader>;
+type Entry = (ZipArchiveEntryWayfinder, CompressionMethod);
+
+/// Twice the largest quota that etcd recommends.
+const MAX_BYTES: u64 = 16 << 30;
+/// The distributions write one or two entries.
+const MAX_ENTRIES: usize = 64;
+/// Enough for both meta pages at the largest page size.
+const HEAD_BYTES: u64 = 128 << 10;
+const BBOLT_MAGIC: u32 = 0xED0C_DAED;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Format {
+    Zip,
+    Gzip,
+}
+
+impl Format {
+    pub(crate) fn of(path: &Path) -> Option<Self> {
+        // Opening a named pipe would block.
+        fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        let mut head = [0; 4];
+        File::open(path).ok()?.read_exact(&mut head).ok()?;
+        match head {
+            [b'P', b'K', 3, 4] => Some(Self::Zip),
+            [0x1f, 0x8b, ..] => Some(Self::Gzip),
+            _ => None,
+        }
+    }
+}
+
+/// Writes the snapshot in `archive` to the private file `to`. Returns false, and writes nothing, if
+/// `archive` is not a zip or gzip file.
+///
+/// # Errors
+/// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
+/// No file is left.
+pub fn unpack(archive: &Path, to: &Path) -> Result<bool, ShownError> {
+    let Some(format) = Format::of(archive) else {
+        return Ok(false);
+    };
+    let unpack = || {
+        let mut file = private_file()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(to)?;
+        extract(archive, format, &mut file, to.parent().unwrap_or(to))
+    };
+    unpack().map(|()| true).map_err(|error| {
+        let _ = fs::remove_file(to);
+        failure(archive, &error)
+    })
+}
+
+pub(crate) fn failure(archive: &Path, error: &io::Error) -> ShownError {
+    ShownError::unknown(format!("cannot unpack \"{}\"", archive.display())).caused_by(error)
+}
+
+/// `directory` is where `to` lies.
+pub(crate) fn extract(
+    archive: &Path,
+    format: Format,
+    to: &mut File,
+    directory: &Path,
+) -> io::Result<()> {
+    let file = File::open(archive)?;
+    let room = Room {
+        directory,
+        free: free_bytes(directory)?,
+    };
+    check_limit(file.metadata()?.len())?;
+    match format {
+        Format::Gzip => copy(MultiGzDecoder::new(file), to, &room),
+        Format::Zip => {
+            let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
+            let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
+            let entry = snapshot_entry(&zip, &mut buffer)?;
+            room.check(entry.0.uncompressed_size_hint())?;
+            copy(open(&zip, entry)?, to, &room)
+        }
+    }
+}
+
+fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
+    let (mut records, mut found) = (zip.entries(buffer), Vec::new());
+    for _ in 0..=MAX_ENTRIES {
+        let Some(record) = records.next_entry().map_err(io::Error::other)? else {
+            return match found[..] {
+                [entry] => Ok(entry),
+                [] => Err(no_snapshot()),
+                _ => Err(io::Error::other(
+                    "it contains several snapshots; unpack the one that you need",
+                )),
+            };
+        };
+        let entry = (record.wayfinder(), record.compression_method());
+        // RKE1's state file holds the cluster's private keys, so it is not even decompressed.
+        let is_skipped = record.is_dir() || record.file_path().as_ref().ends_with(b".rkestate");
+        if !is_skipped && declared_bytes(&head(&mut open(zip, entry)?)?).is_some() {
+            found.push(entry);
+        }
+    }
+    Err(io::Error::other(format!(
+        "it has more than {MAX_ENTRIES} entries"
+    )))
+}
+
+/// The reader verifies the size and the checksum at the end.
+fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
+    let entry = zip.get_entry(place).map_err(io::Error::other)?;
+    let reader: Box<dyn Read> = match method {
+        CompressionMethod::STORE => Box::new(entry.reader()),
+        CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
+        other => {
+            return Err(io::Error::other(format!(
+                "the compression method {other} is not supported"
+            )));
+        }
+    };
+    Ok(entry.verifying_reader(reader))
+}
+
+fn copy(mut from: impl Read, to: &mut File, room: &Room<'_>) -> io::Result<()> {
+    let head = head(&mut from)?;
+    // A gzip file does not record a size above 4 GiB, but the database does.
+    room.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
+    let limit = room.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
+    let mut to = BufWriter::with_capacity(1 << 20, to);
+    room.check(io::copy(
+        &mut head.as_slice().chain(from).take(limit + 1),
+        &mut to,
+    )?)?;
+    to.flush()
+}
+
+fn head(from: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut head = Vec::new();
+    from.take(HEAD_BYTES).read_to_end(&mut head)?;
+    Ok(head)
+}
+
+/// The size that a database's meta pages declare. `None` if `head` has no meta page. One may be
+/// damaged, so the smaller size counts.
+fn declared_bytes(head: &[u8]) -> Option<u64> {
+    let at = |page: usize| {
+        let word = |offset: usize| {
+            Some(u32::from_le_bytes(
+                *head.get(page + offset..)?.first_chunk()?,
+            ))
+        };
+        let pages = u64::from_le_bytes(*head.get(page + 56..)?.first_chunk()?);
+        (word(16)? == BBOLT_MAGIC).then_some(pages.saturating_mul(word(24)?.into()))
+    };
+    let second_pages = (12..=16).map(|bits| 1 << bits);
+    second_pages.chain([0]).filter_map(at).min()
+}
+
+fn no_snapshot() -> io::Error {
+    io::Error::other(
+        "it does not contain an etcd snapshot. Unpack a tar file or a nested archive yourself",
+    )
+}
+
+fn check_limit(bytes: u64) -> io::Result<()> {
+    match bytes > MAX_BYTES {
+        true => Err(io::Error::other(format!(
+            "the snapshot exceeds the limit of {} GiB",
+            MAX_BYTES >> 30
+        ))),
+        false => Ok(()),
+    }
+}
+
+struct Room<'a> {
+    directory: &'a Path,
+    free: Option<u64>,
+}
+
+impl Room<'_> {
+    fn check(&self, bytes: u64) -> io::Result<()> {
+        check_limit(bytes)?;
+        match self.free.filter(|free| *free < bytes) {
+            Some(free) => Err(io::Error::other(format!(
+                "the snapshot needs at least {}, but only {} is free in \"{}\"",
+                human_bytes(bytes.cast_signed()),
+                human_bytes(free.cast_signed()),
+                self.directory.display()
+            ))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,385 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Backups as the distributions write them: where they are, and how they become a plain snapshot.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use base::error::ShownError;
+use base::human::{controls_terminal, counted, human_bytes};
+use base::shell::quote;
+use cli::system::free_bytes;
+use cluster::machine::Metadata;
+use diagnosis::model::{Refusal, RefusalId};
+use etcd_files::DbReport;
+use jiff::Timestamp;
+use node::Places;
+use sha2::{Digest as _, Sha256};
+
+use super::Recovery;
+use super::distributions::has_own_procedure;
+use super::files::{blocking, check_database, identity, local_error, sound};
+use super::workspace::Workspace;
+
+/// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
+const DIRECTORIES: [&str; 4] = [
+    "/opt/rke/etcd-snapshots",
+    "/var/lib/rancher/rke2/server/db/snapshots",
+    "/var/lib/rancher/k3s/server/db/snapshots",
+    "/home/core/assets/backup",
+];
+/// kubespray and `kubeadm upgrade` make a directory for each backup: its parent, the start of its
+/// name, and the file in it.
+const DATED: [(&str, &str, &str); 2] = [
+    ("/var/backups", "etcd-", "snapshot.db"),
+    ("/etc/kubernetes/tmp", "kubeadm-backup-etcd-", BARE_DATABASE),
+];
+/// kubeadm copies the data directory, so this file has no checksum.
+const BARE_DATABASE: &str = "etcd/member/snap/db";
+/// Each check downloads a file, so the search ends after this many usable backups, or this many files.
+const ENOUGH: usize = 3;
+const MAX_CHECKS: usize = 20;
+
+struct Backup {
+    /// `None` for a file on this machine.
+    node: Option<Rc<Workspace>>,
+    path: String,
+    bytes: u64,
+    modified: Timestamp,
+}
+
+impl Backup {
+    fn place(&self) -> String {
+        let machine = self.node.as_ref().map(|node| node.machine.name());
+        format!(
+            "{} on {}",
+            quote(&self.path),
+            machine.unwrap_or("this machine")
+        )
+    }
+
+    fn age(&self) -> String {
+        let minutes = Timestamp::now().duration_since(self.modified).as_mins();
+        match minutes.max(0).unsigned_abs() {
+            minutes @ ..120 => counted(minutes, "minute"),
+            minutes @ ..2880 => counted(minutes / 60, "hour"),
+            minutes => counted(minutes / 1440, "day"),
+        }
+    }
+}
+
+impl Recovery {
+    /// Where `--snapshot` is unpacked. Every process does that again, also after a resume.
+    pub(super) fn unpacked_snapshot(&self) -> PathBuf {
+        self.copies.path.join("unpacked.db")
+    }
+
+    /// The file of `--snapshot`, or its unpacked copy.
+    pub(super) fn snapshot_file(&self) -> Option<PathBuf> {
+        let unpacked = Some(self.unpacked_snapshot()).filter(|path| path.exists());
+        unpacked.or_else(|| self.record.choices.snapshot.clone())
+    }
+
+    /// Checks a snapshot. If it is in an archive, it is unpacked to `unpacked` first.
+    pub(super) async fn check_backup(
+        &self,
+        path: &Path,
+        unpacked: &Path,
+    ) -> Result<DbReport, ShownError> {
+        let progress = self.context.progress("opening the snapshot", None);
+        let (from, to) = (path.to_owned(), unpacked.to_owned());
+        let is_archive = blocking(move || archive::unpack(&from, &to)).await?;
+        drop(progress);
+        check_database(if is_archive { unpacked } else { path }, &self.context).await
+    }
+
+    /// If the members' files are not enough, adds the backups that can be found to the refusal.
+    pub(super) async fn with_backups(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
+        let choices = &self.record.choices;
+        let needs_backup = |refusal: &&mut Refusal| match refusal.id {
+            RefusalId::NoSource | RefusalId::NewerDataExists => true,
+            RefusalId::NotOursToChange => {
+                has_own_procedure(&self.observation)
+                    && self
+                        .evidence()
+                        .is_ok_and(|it| it.best_intact_member().is_none())
+            }
+            _ => false,
+        };
+        if choices.snapshot.is_none()
+            && choices.source.is_none()
+            && let Some(refusal) = refusals.iter_mut().find(needs_backup)
+        {
+            self.offer_backups(refusal).await;
+        }
+        refusals
+    }
+
+    async fn offer_backups(&self, refusal: &mut Refusal) {
+        let found = self.find_backups().await;
+        let (copy, best_copy) = (
+            self.copies.path.join("backup.db"),
+            self.copies.path.join("best.db"),
+        );
+        let (mut lines, mut usable) = (Vec::new(), 0);
+        let mut best: Option<(&Backup, i64)> = None;
+        for backup in found.iter().take(MAX_CHECKS) {
+            let _ = fs::remove_file(&copy);
+            let checked = self.revision_of(backup, &copy).await;
+            let state = match &checked {
+                Ok(revision) => format!("revision {revision}, sound"),
+                Err(error) => {
+                    let why = error
+                        .causes()
+                        .first()
+                        .map_or(error.message(), String::as_str);
+                    format!("not usable: {why}")
+                }
+            };
+            lines.push(format!("{}: {} old, {state}", backup.place(), backup.age()));
+            let Ok(revision) = checked else { continue };
+            // Copying a file can change its time, so the revision decides.
+            if best.is_none_or(|(_, highest)| revision > highest)
+                && (backup.node.is_none() || fs::rename(&copy, &best_copy).is_ok())
+            {
+                best = Some((backup, revision));
+            }
+            usable += 1;
+            if usable == ENOUGH {
+                break;
+            }
+        }
+        let _ = fs::remove_file(&copy);
+        if found.len() > lines.len() {
+            let rest = counted((found.len() - lines.len()) as u64, "older file");
+            lines.push(format!("not checked: {rest}"));
+        }
+        let text = &mut refusal.remedy;
+        *text += match (lines.is_empty(), self.nodes_to_search().is_empty()) {
+            (true, true) => {
+                "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
+            }
+            (true, false) => "\nNo backup was found in the usual directories.",
+            (false, true) => {
+                "\nThe snapshot directory has these backups. To search the nodes too, use `--ssh`."
+            }
+            (false, false) => "\nThese backups were found:",
+        };
+        text.extend(lines.iter().map(|line| format!("\n  {line}")));
+        if let Some((backup, revision)) = best {
+            *text += &format!("\nThe best is {}.", backup.place());
+            self.offer(backup, revision, &best_copy, refusal);
+        }
+    }
+
+    /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.
+    fn offer(&self, backup: &Backup, revision: i64, copy: &Path, refusal: &mut Refusal) {
+        if refusal.id == RefusalId::NotOursToChange {
+            refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
+            let path = format!("={}", quote(&backup.path));
+            for step in &mut refusal.steps {
+                *step = step.replace("=SNAPSHOT", &path);
+            }
+            return;
+        }
+        let mut path = PathBuf::from(&backup.path);
+        if backup.node.is_some() {
+            let name = format!("backup-{}-{revision}.db", engine::stamp(backup.modified));
+            path = self.context.options.snapshot_dir().join(name);
+            let keep = || {
+                File::options()
+                    .write(true)
+                    .open(copy)?
+                    .set_modified(backup.modified.into())?;
+                fs::rename(copy, &path)
+            };
+            if let Err(error) = keep() {
+                refusal.remedy +=
+                    &format!(" Copy it to this machine, because no copy could be kept: {error}");
+                return;
+            }
+            refusal.remedy += " Its snapshot was copied to this machine.";
+        }
+        let choices = &self.record.choices;
+        let files = [
+            ("snapshot", Some(&path)),
+            (
+                "snapshot-dir",
+                self.context.options.choices.snapshot_dir.as_ref(),
+            ),
+            ("etcdutl", choices.etcdutl.as_ref()),
+            ("etcd-binary", choices.etcd_binary.as_ref()),
+        ];
+        let files = files
+            .into_iter()
+            .filter_map(|(flag, path)| Some((flag, path?.to_string_lossy())));
+        let destroyed = choices
+            .destroyed
+            .iter()
+            .map(|name| ("destroyed", name.into()));
+        let command = files
+            .chain(destroyed)
+            .fold("recover".to_owned(), |command, (flag, value)| {
+                format!("{command} --{flag} {}", quote(&value))
+            });
+        refusal
+            .commands
+            .insert(0, self.context.options.command(&command));
+    }
+
+    /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
+    async fn revision_of(&self, backup: &Backup, copy: &Path) -> Result<i64, ShownError> {
+        let mut path = PathBuf::from(&backup.path);
+        if let Some(node) = &backup.node {
+            path = self.copies.path.join("download");
+            let free = free_bytes(&self.copies.path).map_err(local_error(&path))?;
+            if free.is_some_and(|free| free < backup.bytes) {
+                let size = human_bytes(backup.bytes.cast_signed());
+                return Err(ShownError::failed(format!(
+                    "this machine has no room to check its {size}"
+                )));
+            }
+            let progress = self.context.progress("reading a backup", Some(0));
+            let copied = node
+                .download(&backup.path, backup.bytes, &path, &progress)
+                .await?;
+            copied.map_err(|error| node.error("read it", error))?;
+        }
+        let report = self.check_backup(&path, copy).await;
+        if backup.node.is_some() {
+            // An archive is not kept, because that of RKE1 holds private keys.
+            let moved = if copy.exists() {
+                fs::remove_file(&path)
+            } else {
+                fs::rename(&path, copy)
+            };
+            moved.map_err(local_error(&path))?;
+        }
+        let report = report?;
+        let database = sound(&report)
+            .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
+        if !self.owns(&report) {
+            return Err(ShownError::failed("it belongs to another cluster"));
+        }
+        match report.trailer {
+            Some(_) => {}
+            None if backup.node.is_some() && backup.path.ends_with(BARE_DATABASE) => {
+                let copy = copy.to_owned();
+                blocking(move || append_checksum(&copy).map_err(local_error(&copy))).await?;
+            }
+            None => {
+                return Err(ShownError::failed(
+                    "it has no checksum, so it may be truncated",
+                ));
+            }
+        }
+        Ok(database.revision)
+    }
+
+    /// Nobody chose this file, so it needs an id or an address in common with the members.
+    fn owns(&self, report: &DbReport) -> bool {
+        identity(report).is_some_and(|identity| {
+            let mut members = self.members.iter();
+            members.any(|member| {
+                (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
+                    || identity
+                        .members
+                        .iter()
+                        .any(|entry| member.is_at(&entry.peer_urls))
+            })
+        })
+    }
+
+    fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
+        let nodes = self.context.cluster.settings().nodes.all().into_iter();
+        let workspaces = nodes.filter_map(|node| {
+            let config = node.installation.map(|it| it.config).unwrap_or_default();
+            let places = Places::of(&config, "/");
+            Some(Rc::new(Workspace::new(
+                node.machine.ok()?,
+                false,
+                places,
+                &self.record.stamp,
+            )))
+        });
+        workspaces.collect()
+    }
+
+    /// The newest first. A directory that cannot be read is skipped.
+    async fn find_backups(&self) -> Vec<Backup> {
+        let entries = fs::read_dir(self.context.options.snapshot_dir());
+        let local = entries.into_iter().flatten().flatten().filter_map(|entry| {
+            let metadata = fs::metadata(entry.path())
+                .ok()
+                .filter(fs::Metadata::is_file)?;
+            Some(Backup {
+                node: None,
+                path: entry.path().into_os_string().into_string().ok()?,
+                bytes: metadata.len(),
+                modified: metadata.modified().ok()?.try_into().ok()?,
+            })
+        });
+        let mut found: Vec<_> = local.collect();
+        for node in self.nodes_to_search() {
+            found.extend(
+                files_on(&node)
+                    .await
+                    .into_iter()
+                    .map(|(path, metadata)| Backup {
+                        node: Some(Rc::clone(&node)),
+                        path,
+                        bytes: metadata.size_bytes,
+                        modified: metadata.modified(),
+                    }),
+            );
+        }
+        let is_other = |path: &str| {
+            [".part", ".txt", ".rkestate", ".tar.gz"]
+                .iter()
+                .any(|end| path.ends_with(end))
+        };
+        found.retain(|backup| !is_other(&backup.path) && !backup.path.contains(controls_terminal));
+        found.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
+        found
+    }
+}
+
+async fn files_on(node: &Workspace) -> Vec<(String, Metadata)> {
+    let mut directories = DIRECTORIES.map(str::to_owned).to_vec();
+    // RKE2 and k3s may have another `data-dir`.
+    let server = node.places.data_dir.split_once("/server/db");
+    let own = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
+    directories.extend(own.filter(|own| !DIRECTORIES.contains(&own.as_str())));
+    let mut found = Vec::new();
+    for directory in directories {
+        let files = node.files(&directory).await.unwrap_or_default().into_iter();
+        found.extend(files.map(|(name, metadata)| (format!("{directory}/{name}"), metadata)));
+    }
+    for (parent, prefix, file) in DATED {
+        let names = super::workspace::in_time(node.machine.list(parent)).await;
+        for name in names
+            .unwrap_or_default()
+            .iter()
+            .filter(|name| name.starts_with(prefix))
+        {
+            let path = format!("{parent}/{name}/{file}");
+            let metadata = node.metadata(&path).await.ok().flatten();
+            found.extend(
+                metadata
+                    .filter(Metadata::is_file)
+                    .map(|metadata| (path, metadata)),
+            );
+        }
+    }
+    found
+}
+
+/// Turns a database whose pages were checked into a snapshot.
+fn append_checksum(path: &Path) -> io::Result<()> {
+    let mut file = File::options().read(true).append(true).open(path)?;
+    let mut hasher = Sha256::new();
+    io::copy(&mut file, &mut hasher)?;
+    file.write_all(&hasher.finalize())
+}
