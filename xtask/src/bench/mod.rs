@@ -10,6 +10,8 @@ mod health;
 mod inspect;
 mod kubeadm;
 mod logs;
+mod maintenance;
+mod memory;
 mod recover;
 mod replace;
 mod service;
@@ -28,6 +30,8 @@ pub enum Bench {
     Db(db::BenchDb),
     /// Diagnosing a saved log, beside ripgrep
     Logs(logs::BenchLogs),
+    /// `kubectl etcd-replace snapshot` and `defrag` beside etcdctl's commands
+    Maintenance(maintenance::BenchMaintenance),
     /// docker-inspect-run, beside a bare API call, runlike, docker-autocompose and runlikers
     Inspect(inspect::BenchInspect),
     /// `kubectl etcd-health` beside etcdctl's calls; start-up and sizes
@@ -55,6 +59,7 @@ impl Bench {
         match self {
             Self::Db(db) => db.run(printer),
             Self::Logs(logs) => logs.run(printer),
+            Self::Maintenance(maintenance) => maintenance.run(printer),
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
             Self::Service(service) => service.run(printer),

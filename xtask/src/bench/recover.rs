@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::path::Path;
-use std::process::{ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::process::ExitCode;
+use std::time::Instant;
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -10,6 +10,7 @@ use lab::fault::Fault;
 use lab::{Lab, LabSpec};
 
 use super::health::{Programs, load_average, met};
+use super::memory::peak_megabytes;
 use super::replace::{fresh, load};
 use super::{by_hand, filler};
 
@@ -84,26 +85,5 @@ impl BenchRecover {
 /// Runs the plugin and returns its peak resident memory in megabytes.
 fn recover(lab: &Lab, plugin: &Path) -> std::io::Result<u64> {
     let mut command = lab::user_command(plugin, &lab.folder().join("bench-home"));
-    let mut child = command
-        .args(["recover", "--yes"])
-        .args(lab.docker_flags())
-        .stdout(Stdio::null())
-        .spawn()?;
-    let mut peak_kib = 0;
-    loop {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()))?;
-        let peak = status.lines().find_map(|line| {
-            line.strip_prefix("VmHWM:")?
-                .split_whitespace()
-                .next()?
-                .parse()
-                .ok()
-        });
-        peak_kib = peak.unwrap_or(peak_kib);
-        match child.try_wait()? {
-            Some(status) if status.success() => return Ok(peak_kib * 1024 / 1_000_000),
-            Some(status) => return Err(std::io::Error::other(status.to_string())),
-            None => std::thread::sleep(Duration::from_millis(50)),
-        }
-    }
+    peak_megabytes(command.args(["recover", "--yes"]).args(lab.docker_flags()))
 }
