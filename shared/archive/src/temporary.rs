@@ -24,7 +24,7 @@ impl Temporary {
         let Some(format) = Format::of(archive) else {
             return Ok(None);
         };
-        let unpack = || {
+        let unpack = || -> std::io::Result<_> {
             let (mut file, name) = NamedTempFile::new()?.into_parts();
             let (path, name) = path_of(&file, name);
             extract(archive, format, &mut file, &std::env::temp_dir())?;

@@ -6,7 +6,6 @@ mod around;
 mod catalogue;
 mod commands;
 mod data;
-mod defrag;
 mod faults;
 mod identity;
 mod logs;
