@@ -5,6 +5,8 @@
 //! The name of an entry is never used as a path, and only the snapshot is written.
 
 mod temporary;
+#[cfg(test)]
+mod tests;
 mod unpack;
 
 pub use temporary::Temporary;

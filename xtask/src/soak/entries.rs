@@ -208,6 +208,18 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_KUBEADM_SOAK", "waits")],
     },
     Entry {
+        name: "maintenance",
+        what: "defrag under writes on etcd 3.4, a resumed recovery and a rehearsal from a zip file, and the backups of kubeadm and k3s",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "fragmented,archives,k3s")],
+    },
+    Entry {
+        name: "maintenance-kubeadm",
+        what: "a snapshot, and a NOSPACE alarm cleared, on kubeadm with only a kubeconfig",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
+    },
+    Entry {
         name: "logs-fuzz",
         what: "seeded mutation fuzzing and property tests of the log reader",
         cargo: &["test", "--workspace", "--test", "saved_logs", "properties"],
@@ -242,5 +254,16 @@ const RECOVER: &[&str] = &[
     "--",
     "--exact",
     "scenarios",
+    "--nocapture",
+];
+
+const MAINTENANCE: &[&str] = &[
+    "test",
+    "--workspace",
+    "--features=lab",
+    "--test",
+    "etcd_maintenance",
+    "--",
+    "a_full_database",
     "--nocapture",
 ];

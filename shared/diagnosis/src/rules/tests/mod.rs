@@ -6,6 +6,7 @@ mod around;
 mod catalogue;
 mod commands;
 mod data;
+mod defrag;
 mod faults;
 mod identity;
 mod logs;

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs;
+use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::{DeflateEncoder, GzEncoder};
+use rawzip::{CompressionMethod, ZipArchiveWriter};
+
+use crate::{Temporary, unpack};
+
+/// The start of a database of so many pages.
+fn database(pages: u64) -> Vec<u8> {
+    let mut bytes = vec![0; 4096];
+    bytes[16..20].copy_from_slice(&0xED0C_DAED_u32.to_le_bytes());
+    bytes[24..28].copy_from_slice(&4096_u32.to_le_bytes());
+    bytes[56..64].copy_from_slice(&pages.to_le_bytes());
+    bytes.repeat(2)
+}
+
+fn zip(entries: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut output = Vec::new();
+    let mut zip = ZipArchiveWriter::new(&mut output);
+    for (name, bytes) in entries {
+        let file = zip
+            .new_file(*name)
+            .compression_method(CompressionMethod::DEFLATE);
+        let (mut entry, config) = file.start().unwrap();
+        let mut writer = config.wrap(DeflateEncoder::new(&mut entry, Compression::fast()));
+        writer.write_all(bytes).unwrap();
+        let (encoder, descriptor) = writer.finish().unwrap();
+        encoder.finish().unwrap();
+        entry.finish(descriptor).unwrap();
+    }
+    zip.finish().unwrap();
+    output
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(bytes).unwrap();
+    gzip.finish().unwrap()
+}
+
+/// The snapshot or the cause of the error. Nothing else may be written.
+fn unpacked(archive: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    let directory = tempfile::tempdir().unwrap();
+    let (from, to) = (
+        directory.path().join("backup"),
+        directory.path().join("out"),
+    );
+    fs::write(&from, archive).unwrap();
+    let result = unpack(&from, &to).map_err(|error| error.causes().concat());
+    let files = fs::read_dir(&directory).unwrap().count();
+    assert_eq!(files, 1 + usize::from(result == Ok(true)));
+    result.map(|is_archive| is_archive.then(|| fs::read(to).unwrap()))
+}
+
+#[test]
+fn the_snapshot_is_found_by_its_content() {
+    let db = database(2);
+    // The state file would count as a second snapshot if it were read.
+    let rke1 = [("/etc/kubernetes/a.rkestate", &db[..]), ("/backup/a", &db)];
+    let with_notes = [("notes", &b"text"[..]), ("a", &db)];
+    for archive in [zip(&rke1), zip(&with_notes), gzip(&db)] {
+        assert_eq!(unpacked(&archive), Ok(Some(db.clone())));
+    }
+    assert_eq!(unpacked(&db), Ok(None));
+}
+
+#[test]
+fn other_archives_are_refused() {
+    let (db, huge) = (database(2), database((16 << 18) + 1));
+    let names: Vec<_> = (0..65).map(|number| number.to_string()).collect();
+    let many: Vec<_> = names.iter().map(|name| (name.as_str(), &b""[..])).collect();
+    for (archive, why) in [
+        (zip(&[("a", &db), ("b", &db)]), "several snapshots"),
+        (zip(&[("a", b"text")]), "does not contain"),
+        (gzip(&gzip(&db)), "does not contain"),
+        (zip(&many), "more than 64 entries"),
+        (zip(&[("a", &huge)]), "limit of 16 GiB"),
+        (gzip(&huge), "limit of 16 GiB"),
+    ] {
+        let error = unpacked(&archive).unwrap_err();
+        assert!(error.contains(why), "{error}");
+    }
+}
+
+#[test]
+fn damage_never_gives_other_data() {
+    let db = database(2);
+    for archive in [zip(&[("a", &db)]), gzip(&db)] {
+        for at in 4..archive.len() {
+            let mut flipped = archive.clone();
+            flipped[at] ^= 0xff;
+            for damaged in [&flipped[..], &archive[..at]] {
+                assert!(
+                    unpacked(damaged)
+                        .ok()
+                        .is_none_or(|bytes| bytes.as_ref() == Some(&db)),
+                    "{at}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_temporary_copy_ends_with_its_owner() {
+    let archive = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&archive, gzip(&database(2))).unwrap();
+    let copy = Temporary::unpack(archive.path()).unwrap().unwrap();
+    assert_eq!(fs::read(copy.path()).unwrap(), database(2));
+    let name = fs::read_link(copy.path()).unwrap_or_else(|_| copy.path().to_owned());
+    drop(copy);
+    assert!(!name.exists());
+}

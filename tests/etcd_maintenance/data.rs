@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Fills a cluster, and reads what it holds.
+
+use lab::{PATIENCE, Run, until};
+use serde_json::Value;
+
+pub const QUOTA: &str = "16777216";
+pub const BLOBS: &str = "/registry/lab.kubectl-etcd.dev/blobs/";
+
+/// Makes an etcdctl command for the cluster.
+pub struct Data<'a>(pub &'a dyn Fn() -> Run);
+
+impl Data<'_> {
+    /// Repeats a command that a loaded machine may let time out.
+    pub fn etcdctl(&self, words: &[&str]) -> String {
+        let run = || {
+            (self.0)()
+                .args(words)
+                .ok()
+                .map_err(|error| error.to_string())
+        };
+        until("an answer from etcd", PATIENCE, run).unwrap()
+    }
+
+    /// Writes a megabyte. Returns false if the quota rejects it.
+    pub fn put(&self, name: usize) -> bool {
+        until("an answer to a write", PATIENCE, || {
+            let put = (self.0)().args(["put", &format!("{BLOBS}default/{name}")]);
+            let done = put.input(vec![b'x'; 1_000_000]).done().unwrap();
+            let is_answered = done.success || done.stderr.contains("space exceeded");
+            is_answered.then_some(done.success).ok_or(done.stderr)
+        })
+        .unwrap()
+    }
+
+    /// Overwrites so many keys in turn until the alarm is raised.
+    pub fn fill(&self, keys: usize) {
+        assert!((0..100).any(|round| !self.put(round % keys)));
+        assert!(self.has_alarm());
+    }
+
+    pub fn has_alarm(&self) -> bool {
+        self.etcdctl(&["alarm", "list"]).contains("NOSPACE")
+    }
+
+    /// The keys below `prefix`, with their values and revisions.
+    pub fn keys(&self, prefix: &str) -> Vec<Value> {
+        let text = self.etcdctl(&["get", prefix, "--prefix", "-wjson"]);
+        let keys = serde_json::from_str::<Value>(&text).unwrap()["kvs"].take();
+        serde_json::from_value(keys).unwrap()
+    }
+
+    /// Runs `repair`, after which every key below `prefix` must be unchanged and writes must work.
+    #[track_caller]
+    pub fn assert_repairs(&self, prefix: &str, repair: impl FnOnce()) {
+        let before = self.keys(prefix);
+        repair();
+        assert!(before == self.keys(prefix), "the keys have changed");
+        assert!(!self.has_alarm() && self.put(0));
+    }
+}

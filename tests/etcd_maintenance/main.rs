@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `defrag`, `snapshot` and backups on real clusters. The tests run the commands that the plugins print.
+//!
+//! `ETCD_MAINTENANCE_SOAK` selects longer scenarios instead, separated by commas.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod backups;
+mod data;
+mod docker;
+mod kubeadm;
+mod systemd;
+mod user;
+
+#[test]
+fn a_full_database_is_cleared() {
+    let Ok(selection) = std::env::var("ETCD_MAINTENANCE_SOAK") else {
+        return systemd::full_database();
+    };
+    let mut scenarios = lab::Scenarios::default();
+    for name in selection.split(',') {
+        let scenario = match name {
+            "kubeadm" => kubeadm::only_a_kubeconfig,
+            "fragmented" => docker::fragmented,
+            "archives" => backups::resumed_and_rehearsed,
+            "k3s" => backups::k3s,
+            other => panic!("there is no scenario {other}"),
+        };
+        scenarios.run(name, scenario);
+    }
+    scenarios.end();
+}
+
+#[test]
+fn a_cluster_is_recovered_from_a_zip_that_recover_found() {
+    backups::found_on_the_nodes();
+}

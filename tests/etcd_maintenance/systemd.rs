@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A full database on members that systemd runs, reached over ssh.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use lab::Style::{Debian, Etcdadm, Kubespray};
+use lab::{Run, ServiceLab};
+
+use crate::data::{BLOBS, Data, QUOTA};
+use crate::user::{User, printed};
+
+const REFUSED: i32 = 3;
+const VERIFIED: &str = "etcd accepts writes, and all members hold the same data";
+
+pub fn full_database() {
+    let lab = ServiceLab::up("maintenance", &[Kubespray, Debian, Etcdadm]).unwrap();
+    let shell = |node, script: &str| lab.shell(node, script).unwrap();
+    lab.mount_disk(0).unwrap();
+    shell(
+        0,
+        "systemctl stop etcd; cp -a /var/lib/etcd/. /mnt; mount --bind /mnt /var/lib/etcd",
+    );
+    for node in 0..3 {
+        let script = format!(
+            "cd /etc/systemd/system; mkdir -p etcd.service.d
+             printf '[Service]\\nEnvironment=ETCD_QUOTA_BACKEND_BYTES={QUOTA}\\n' > etcd.service.d/quota.conf
+             systemctl daemon-reload; systemctl restart etcd"
+        );
+        shell(node, &script);
+    }
+    lab.wait_healthy().unwrap();
+    let access = format!("--ssh ubuntu@{}", lab.node(0).address);
+    let user = User::new(access, &lab.directory().join("bin"));
+    let data = Data(&|| lab.etcdctl(0));
+
+    user.expect(
+        &user.replace("defrag --yes"),
+        0,
+        &["nothing worth reclaiming"],
+    );
+    assert_eq!(user.count("event"), 0);
+    a_snapshot_is_private_and_sound(&user);
+
+    data.fill(1);
+    let advice = user.advice("alarm-nospace");
+    shell(
+        0,
+        "fallocate -l $(($(df -k --output=avail /mnt | tail -1) - 60000))K /mnt/filler",
+    );
+    user.expect(&advice, REFUSED, &["(no-room)", "the disk of n1"]);
+    assert_eq!(user.count("event"), 0);
+    shell(0, "rm /mnt/filler");
+    data.assert_repairs("/registry/", || drop(user.expect(&advice, 0, &[VERIFIED])));
+
+    data.fill(100);
+    let before = data.keys("/registry/");
+    let phrases = ["(over-quota)", "blobs"];
+    let text = user.expect(&advice, REFUSED, &phrases);
+    assert!(text.contains("raise the quota"));
+    assert!(data.has_alarm() && before == data.keys("/registry/"));
+    data.etcdctl(&["del", BLOBS, "--prefix"]);
+    let again = printed(&text, "defrag").unwrap();
+
+    data.assert_repairs("/registry/", || {
+        a_dying_member_stops_the_run(&lab, &user, &again);
+        assert!(data.has_alarm());
+        shell(2, "systemctl start etcd");
+        user.expect(&user.advice("alarm-nospace"), 0, &[VERIFIED]);
+    });
+
+    for node in [1, 2] {
+        shell(node, "systemctl stop etcd");
+    }
+    user.expect(&user.replace("snapshot alone.db"), 0, &["n1 had no quorum"]);
+}
+
+fn a_snapshot_is_private_and_sound(user: &User) {
+    let save = user.replace("snapshot 'back up.db'");
+    user.expect(&save, 0, &["at revision", "A full backup also needs"]);
+    let mode = fs::metadata(user.file("back up.db"))
+        .unwrap()
+        .permissions()
+        .mode();
+    assert_eq!(mode & 0o777, 0o600);
+    user.expect(&save, 2, &["already exists"]);
+    user.expect("gzip -c 'back up.db' > packed", 0, &[]);
+    user.expect("kubectl etcd-health db packed", 0, &["packed: sound"]);
+}
+
+fn a_dying_member_stops_the_run(lab: &ServiceLab, user: &User, command: &str) {
+    let mark = r#""event":"done","step":"defragment""#;
+    let before = user.count(mark);
+    let mut child = user.run_until(command, "defragment");
+    let pid = child.id().to_string();
+    Run::new("kill").args(["-STOP", &pid]).ok().unwrap();
+    let done = user.count(mark) - before;
+    lab.shell(2, "systemctl kill --signal=KILL etcd; systemctl stop etcd")
+        .unwrap();
+    Run::new("kill").args(["-CONT", &pid]).ok().unwrap();
+    // It fails if the dead member was being defragmented, and otherwise refuses the next one.
+    assert!(matches!(child.wait().unwrap().code(), Some(1 | REFUSED)));
+    assert!(user.count(mark) - before <= done + 1);
+}
