@@ -60,7 +60,7 @@ impl Recovery {
             }
         }
         if !paths.is_empty() {
-            paths.extend(self.record.choices.snapshot.clone());
+            paths.extend(self.snapshot_file());
         }
         paths
     }
