@@ -18,6 +18,7 @@ mod interruptions;
 mod lab_checks;
 mod long_run;
 mod long_waits;
+mod node_gone;
 mod node_silent;
 mod on_node;
 mod outages;
@@ -84,6 +85,7 @@ fn an_interrupted_replacement_is_rolled_back_or_resumed() {
         Ok("outages") => outages::all(),
         Ok("ssh-drops") => ssh_drops::all(),
         Ok("waits") => long_waits::all(),
+        Ok("node-gone") => node_gone::is_removed_and_rebuilt(),
         Ok(other) => panic!("{SOAK} names no matrix: {other}"),
         Err(_) => {
             let stand = Stand::broken(1);

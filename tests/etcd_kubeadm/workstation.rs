@@ -80,7 +80,7 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
 }
 
 /// Runs a command line with kubectl, the plugins and the lab's ssh configuration on the PATH.
-fn shell(stand: &Stand, line: &str) -> Output {
+pub fn shell(stand: &Stand, line: &str) -> Output {
     let kubectl = lab::setup::kubectl().unwrap();
     let ssh = stand.lab.ssh().wrapper_folder;
     let path = [

@@ -209,7 +209,9 @@ impl Round {
                 findings.filter(|f| f["severity"] == "critical" || f["severity"] == "degraded");
             let mut commands = serious.clone().flat_map(|f| commands_of(&f["remedy"]));
             let is_action = |command: &&str| {
-                command.contains("etcd-replace ") || command.ends_with(" start etcd")
+                // No machine is permanently gone here.
+                (command.contains("etcd-replace ") && !command.contains(" remove "))
+                    || command.ends_with(" start etcd")
             };
             let has_quorum = report["quorum"]["healthy_voters"] != 0;
             match commands.find(is_action) {

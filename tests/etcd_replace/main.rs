@@ -29,6 +29,7 @@ mod refusals_altered;
 mod refusals_versions;
 mod rehearse;
 mod remake;
+mod remove;
 mod stand;
 mod two_clusters;
 mod would_fail;

@@ -126,7 +126,11 @@ fn an_engine_that_cannot_be_reached(stand: &Stand) {
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(node-unreachable)"), "{output:?}");
     // Where the machine is gone for good: the removal and the distribution's own join.
-    for command in ["etcdctl member remove ", "rke up", "kubeadm join"] {
+    for command in [
+        "etcd-replace remove etcd-n2 --destroyed",
+        "rke up",
+        "kubeadm join",
+    ] {
         assert!(output.stderr.contains(command), "{command}: {output:?}");
     }
     assert_eq!(before, stand.picture(0, 1));
@@ -146,7 +150,9 @@ fn the_container_is_gone() {
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(process-absent)"), "{output:?}");
     assert!(
-        output.stderr.contains("etcdctl member remove"),
+        output
+            .stderr
+            .contains("etcd-replace remove etcd-n2 --destroyed"),
         "{output:?}"
     );
     assert_eq!(before, stand.picture(0, 1));

@@ -8,4 +8,5 @@
 mod helper;
 mod operator;
 mod rancher;
+mod successor;
 mod units;

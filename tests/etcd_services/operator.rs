@@ -38,7 +38,7 @@ pub struct Operator {
 }
 
 impl Operator {
-    pub fn new(name: &str, styles: [Style; 3]) -> Self {
+    pub fn new<const N: usize>(name: &str, styles: [Style; N]) -> Self {
         Self {
             lab: ServiceLab::up(name, &styles).unwrap(),
             home: tempfile::tempdir().unwrap(),

@@ -56,13 +56,15 @@ impl Commands<'_> {
         self.ours("kubectl etcd-replace defrag")
     }
 
-    /// The next health check. It uses ssh if the Kubernetes API showed no process, because repeating
+    /// The next health check. It uses ssh if the access in use showed no process, because repeating
     /// the same check would not reveal why a member is down.
     pub(crate) fn next_health_command(&self) -> String {
         let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
         let uses_docker = !self.given(&[("--docker-host", "-H")]).is_empty();
         match self.0.access.via {
-            Via::Api if !sees_processes && !uses_docker => self.over_ssh("kubectl etcd-health"),
+            Via::Api | Via::Endpoints if !sees_processes && !uses_docker => {
+                self.over_ssh("kubectl etcd-health")
+            }
             _ => self.health_command(),
         }
     }

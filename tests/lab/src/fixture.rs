@@ -84,6 +84,18 @@ pub fn advised_replacement(report: &Value) -> Option<Vec<String>> {
         .and_then(shlex::split)
 }
 
+/// Every `kubectl etcd-replace VERB` command that a JSON report advises, without the plugin's name.
+pub fn advised(report: &Value, verb: &str) -> Vec<String> {
+    let findings = report["findings"].as_array().into_iter().flatten();
+    let commands = findings.filter_map(|finding| finding["remedy"]["commands"].as_array());
+    commands
+        .flatten()
+        .filter_map(|command| command.as_str()?.strip_prefix("kubectl etcd-replace "))
+        .filter(|arguments| arguments.split(' ').next() == Some(verb))
+        .map(str::to_owned)
+        .collect()
+}
+
 impl Lab {
     /// The plugins' flags for direct access to the members.
     pub fn endpoint_flags(&self) -> Vec<String> {

@@ -50,7 +50,7 @@ mod writers;
 pub use built::built;
 pub use error::{LabError, Result};
 pub use etcd::{ContainerState, EtcdSpec, Image, Member, foreign_ca};
-pub use fixture::{Output, advised_replacement, user_command};
+pub use fixture::{Output, advised, advised_replacement, user_command};
 pub use killer::Killer;
 pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;

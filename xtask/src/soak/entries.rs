@@ -271,6 +271,12 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
     },
     Entry {
+        name: "kubeadm-node-gone",
+        what: "a destroyed node is removed with only a kubeconfig, and kubeadm joins its successor",
+        cargo: KUBEADM,
+        env: &[("ETCD_KUBEADM_SOAK", "node-gone")],
+    },
+    Entry {
         name: "logs-fuzz",
         what: "seeded mutation fuzzing and property tests of the log reader",
         cargo: &["test", "--workspace", "--test", "saved_logs", "properties"],

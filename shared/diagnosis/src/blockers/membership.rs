@@ -5,7 +5,7 @@
 use base::shell::{join, quote};
 
 use super::Candidate;
-use crate::model::{Distribution, Observation, Refusal, RefusalId};
+use crate::model::{ClusterApiMachine, Distribution, Observation, Refusal, RefusalId};
 use crate::view::{MemberView, host};
 
 /// The directory that Cluster API's bootstrap creates on a node.
@@ -17,13 +17,42 @@ pub const CLUSTER_API_WARNING: &str = "Cluster API manages these machines, and m
     and unset it afterwards.";
 
 impl Observation {
+    /// Whether Cluster API manages a member's machine. It does not manage an external etcd.
     pub fn has_cluster_api(&self) -> bool {
-        let mut nodes = self
-            .kubernetes
-            .iter()
-            .flat_map(|kubernetes| &kubernetes.nodes);
-        nodes.any(|node| node.machine.is_some())
+        let urls = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
+        let hosts: Vec<_> = urls.filter_map(|url| host(url)).collect();
+        let nodes = self.kubernetes.iter().flat_map(|it| &it.nodes);
+        let managed = nodes.filter(|node| node.machine.is_some());
+        managed
+            .flat_map(|node| node.addresses.iter().chain([&node.name]))
+            .any(|address| hosts.contains(&address.as_str()))
     }
+}
+
+/// The refusal to remove a member whose `machine` Cluster API manages.
+pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
+    let text = "Delete its Machine in the management cluster, which is Rancher's `local` cluster if \
+                Rancher created this one. The controller removes the member and creates another \
+                machine.";
+    let kind = "machines.cluster.x-k8s.io";
+    let command = match machine {
+        Some(it) => join([
+            "kubectl",
+            "delete",
+            kind,
+            "--namespace",
+            &it.namespace,
+            &it.name,
+        ]),
+        None => format!("kubectl get {kind} --all-namespaces"),
+    };
+    not_ours("Cluster API", text, Some(command))
+}
+
+fn not_ours(owner: &str, text: &str, command: Option<String>) -> Refusal {
+    let sentence =
+        format!("the member list is managed by {owner}, so this tool does not change it");
+    Refusal::new(RefusalId::NotOursToChange, sentence, text).with(command)
 }
 
 impl Candidate<'_> {
@@ -50,28 +79,8 @@ impl Candidate<'_> {
         let on_peer = |command: &str| Some(join(["ssh", &peer, &format!("sudo {command}")]));
         let (owner, text, command) = match self.managed_by() {
             None if self.view.observation.has_cluster_api() => {
-                let machine = member
-                    .seen
-                    .node
-                    .as_ref()
-                    .and_then(|node| node.machine.as_ref());
-                (
-                    "Cluster API",
-                    "Delete its Machine in the management cluster, which is Rancher's `local` \
-                     cluster if Rancher created this one. The controller removes the member and \
-                     creates another machine.",
-                    Some(match machine {
-                        Some(it) => join([
-                            "kubectl",
-                            "delete",
-                            "machines.cluster.x-k8s.io",
-                            "--namespace",
-                            &it.namespace,
-                            &it.name,
-                        ]),
-                        None => "kubectl get machines.cluster.x-k8s.io --all-namespaces".to_owned(),
-                    }),
-                )
+                let node = member.seen.node.as_ref();
+                return Some(cluster_api_refusal(node.and_then(|it| it.machine.as_ref())));
             }
             None => return None,
             Some(found @ Distribution::OpenShift) => (
@@ -113,9 +122,7 @@ impl Candidate<'_> {
                 None,
             ),
         };
-        let sentence =
-            format!("the member list is managed by {owner}, so this tool does not change it");
-        Some(Refusal::new(RefusalId::NotOursToChange, sentence, text).with(command))
+        Some(not_ours(owner, text, command))
     }
 
     /// The numbered steps that add a machine in place of the removed target, whose node was `node`.
@@ -130,7 +137,13 @@ impl Candidate<'_> {
             })
         };
         let delete = run.kubectl(&format!("delete node --ignore-not-found {}", quote(node)));
-        let delete = (!node.is_empty()).then(|| step("Delete the old Node:", &[delete]));
+        // An entry that never started has no node, and a successor may already use the old name.
+        let is_taken = self
+            .view
+            .listed()
+            .any(|(entry, _)| entry.name == self.target.name);
+        let has_old_node = !node.is_empty() && !is_taken;
+        let delete = has_old_node.then(|| step("Delete the old Node:", &[delete]));
         let steps = match self.view.observation.distribution() {
             Some(Distribution::Kubeadm) => vec![
                 step(
@@ -140,16 +153,16 @@ impl Candidate<'_> {
                 "On the new machine, run that join command with `--control-plane --certificate-key KEY \
                  --apiserver-advertise-address ADDRESS`.".to_owned(),
             ],
-            Some(Distribution::Kubespray) => vec![
-                step(
+            Some(Distribution::Kubespray) => [
+                has_old_node.then(|| step(
                     "Remove the old machine from the installation:",
                     &[format!("ansible-playbook -i INVENTORY -b remove-node.yml -e node={} -e reset_nodes=false -e allow_ungraceful_removal=true", quote(node))],
-                ),
-                step(
-                    "Replace it with the new machine at the end of the inventory's groups, and install that:",
+                )),
+                Some(step(
+                    "Add the new machine at the end of the inventory's groups in place of the old one, and install it:",
                     &["ansible-playbook -i INVENTORY -b cluster.yml --limit=etcd,kube_control_plane -e ignore_assert_errors=yes".to_owned()],
-                ),
-            ],
+                )),
+            ].into_iter().flatten().collect(),
             Some(Distribution::Rke1) => vec![step("Replace the old machine in cluster.yml with the new one, and run:", &["rke up".to_owned()])],
             Some(found @ (Distribution::K3s | Distribution::Rke2)) => vec![format!(
                 "Install {} on the new machine with the same settings and token as the others and with \

@@ -11,10 +11,12 @@ mod membership;
 mod procedure;
 pub(crate) mod quorum;
 mod removal;
+#[cfg(test)]
+mod removal_tests;
 mod target;
 
 pub use cause::would_fail;
-pub use membership::{CLUSTER_API_DIRECTORY, CLUSTER_API_WARNING};
+pub use membership::{CLUSTER_API_DIRECTORY, CLUSTER_API_WARNING, cluster_api_refusal};
 pub use removal::Machine;
 
 use crate::model::{

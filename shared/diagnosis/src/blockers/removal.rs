@@ -51,38 +51,40 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// Whether the other members have Nodes in Kubernetes, and this one has none.
-    pub(crate) fn has_lost_its_node(&self, member: &MemberView<'_>) -> bool {
-        member.seen.node.is_none() && self.listed().any(|(_, other)| other.seen.node.is_some())
-    }
-
     /// The `remove` command for a member, unless that would be refused.
     pub fn remove_command(&self, member: &MemberView<'_>) -> Option<String> {
+        self.removal(member)?.ok()
+    }
+
+    /// The `remove` command for a listed member, or the first reason why it would be refused.
+    pub(crate) fn removal(&self, member: &MemberView<'_>) -> Option<Result<String, Box<Refusal>>> {
         let entry = member.listed()?;
         let candidate = Candidate::new(self.clone(), Target::of(Some(entry), None));
-        let is_visible = member
-            .seen
-            .process
-            .as_ref()
-            .is_some_and(|process| process.pod.is_none());
-        let machine = if is_visible {
-            Machine::Reached
-        } else {
-            Machine::Destroyed
+        let machine = match member.is_seen_on_node() {
+            true => Machine::Reached,
+            false => Machine::Destroyed,
         };
+        if let Some(blocker) = candidate.removal_blockers(machine).into_iter().next() {
+            return Some(Err(Box::new(blocker)));
+        }
         // Another entry can have the same name or address, but not the same id.
         let name = match entry.is_started() {
             true => quote(&member.name_to_replace()),
             false => entry.id.to_string(),
         };
         let mut command = format!("kubectl etcd-replace remove {name}");
-        if !is_visible && !candidate.is_joining() {
+        if machine == Machine::Destroyed && !candidate.is_joining() {
             command += &format!(" --destroyed {name}");
         }
-        candidate
-            .removal_blockers(machine)
-            .is_empty()
-            .then(|| self.commands().ours(&command))
+        Some(Ok(self.commands().ours(&command)))
+    }
+}
+
+impl MemberView<'_> {
+    /// A pod does not count, because the Kubernetes API still shows it after its machine is gone.
+    pub(crate) fn is_seen_on_node(&self) -> bool {
+        let process = self.seen.process.as_ref();
+        process.is_some_and(|process| process.pod.is_none())
     }
 }
 

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the blockers of a replacement into advice.
+//! Turns the blockers of a replacement or a removal into advice.
 
 use base::shell::quote;
 
 use crate::blockers::Candidate;
-use crate::model::{Distribution, Finding, ProcessState, Refusal, RefusalId, Version, Via};
+use crate::model::{
+    Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Version, Via,
+};
 use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 
 /// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
@@ -33,7 +35,7 @@ impl<'a> ClusterView<'a> {
             );
         }
         let candidate = self.candidate(member);
-        let commands = match blocker(&candidate) {
+        let mut commands = match blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
                 Some((text, commands)) if candidate.managed_by().is_none() => {
@@ -62,6 +64,13 @@ impl<'a> ClusterView<'a> {
                 .remedied(procedure.text)
                 .with_commands(procedure.commands);
         }
+        if member.listed().is_none() && member.was_removed() {
+            finding.remedy.text += " To retire the machine instead, run the last command, which \
+                                    stops etcd and sets its data aside. Then leave the machine out \
+                                    of your access flags.";
+            let name = quote(&member.name_to_replace());
+            commands.push(self.reaching(member, &format!("kubectl etcd-replace remove {name}")));
+        }
         if self.needs_ssh(member) {
             if self.node_fails_with(member) {
                 finding.remedy.text +=
@@ -70,6 +79,51 @@ impl<'a> ClusterView<'a> {
             finding.remedy.text += &format!(" {SSH_USER}");
         }
         finding.with_commands(commands)
+    }
+
+    /// Only the operator knows whether a machine is gone, so this adds that case to the advice.
+    pub(super) fn advise_removal_if_gone(
+        &self,
+        mut finding: Finding,
+        member: &MemberView<'_>,
+    ) -> Finding {
+        if !self.may_be_gone(member) {
+            return finding;
+        }
+        let (text, commands) = match self.removal(member) {
+            Some(Ok(command)) => {
+                let mut text =
+                    "Only if the machine is permanently gone, remove its member with the \
+                                last command, before you add a new machine."
+                        .to_owned();
+                if self.observation.distribution() == Some(Distribution::Kubeadm) {
+                    text += " Its entry can make `kubeadm join` fail.";
+                }
+                (text, vec![command])
+            }
+            Some(Err(owner)) if owner.id == RefusalId::NotOursToChange => (
+                format!("Only if the machine is permanently gone: {}", owner.remedy),
+                owner.commands,
+            ),
+            _ => return finding,
+        };
+        finding.remedy.text += &format!(" {text}");
+        finding.with_commands(commands)
+    }
+
+    fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
+        use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
+        let has_no_kubelet = match &member.seen.node {
+            Some(node) => node.ready.is_none(),
+            None => self.listed().any(|(_, other)| other.seen.node.is_some()),
+        };
+        // A machine that was rebuilt at the same address refuses connections.
+        let may_be_rebuilt = matches!(self.observation.access.via, Via::Ssh | Via::Docker)
+            && member.silent_with(&[Refused]).is_some();
+        let is_silent = member.silent_with(&[DialTimeout, NoRoute, Dns]).is_some();
+        (is_silent || has_no_kubelet || may_be_rebuilt)
+            && !member.is_seen_on_node()
+            && self.sign_of_life(member).is_none()
     }
 
     fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
@@ -116,10 +170,15 @@ impl<'a> ClusterView<'a> {
         for name in also_remove {
             command += &format!(" --also-remove {}", quote(name));
         }
+        self.reaching(member, &command)
+    }
+
+    /// A command of ours with access flags that reach the member's node.
+    fn reaching(&self, member: &MemberView<'_>, command: &str) -> String {
         if self.needs_ssh(member) {
-            return self.commands().over_ssh(&command);
+            return self.commands().over_ssh(command);
         }
-        self.commands().ours(&command)
+        self.commands().ours(command)
     }
 
     /// Whether the access in use cannot reach the member's node.

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::blockers::{Candidate, Machine};
+use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, Machine};
 use diagnosis::model::Observation;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Run, definition_in, load_all};
@@ -66,7 +66,7 @@ impl Removal {
         check_destroyed(&observation, &located, name, destroyed)?;
         if Candidate::new(ClusterView::new(&observation), located.target.clone()).is_joining() {
             tokio::time::sleep(JOIN_TIME).await;
-            observation = cluster.observe_members(false).await?;
+            observation = cluster.observe_without_hashes().await?;
         }
         let candidate = Candidate::new(ClusterView::new(&observation), located.target.clone());
         let label = candidate.entry().map(|entry| match entry.is_started() {
@@ -157,7 +157,14 @@ impl Removal {
         context.set_peers(&observation, &record.target);
         let stops_first =
             Candidate::new(ClusterView::new(&observation), record.target.clone()).can_stop_first();
+        let mut has_cluster_api = false;
+        for node in context.cluster.settings().nodes.all() {
+            if let Ok(machine) = node.machine {
+                has_cluster_api |= machine.exists(CLUSTER_API_DIRECTORY).await;
+            }
+        }
         Self {
+            has_cluster_api,
             state: ReplacementState::new(
                 &context.cluster,
                 observation,

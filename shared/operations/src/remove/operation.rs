@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
-use diagnosis::blockers::{Candidate, Machine};
+use diagnosis::blockers::{Candidate, Machine, cluster_api_refusal};
 use diagnosis::model::{ApiServer, MemberId, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
@@ -32,6 +32,8 @@ pub struct Removal {
     pub(super) machine: Machine,
     /// False if the member's vote is needed for its own removal, as in a cluster of two.
     pub(super) stops_first: bool,
+    /// Whether a node has Cluster API's files. That shows the owner without the Kubernetes API.
+    pub(super) has_cluster_api: bool,
     pub(super) definition: Option<MemberDefinition>,
     /// When this process began, for the name of its snapshot.
     pub(super) opened: String,
@@ -164,6 +166,10 @@ impl OnCluster for Removal {
         };
         if self.record.stops_member && self.machine == Machine::Unreachable {
             found = vec![self.node_is_unreachable()];
+        }
+        let names_an_owner = found.iter().any(|it| it.id == RefusalId::NotOursToChange);
+        if self.has_cluster_api && !self.removals().is_empty() && !names_an_owner {
+            found.insert(0, cluster_api_refusal(None));
         }
         if self.state.node.joins_itself && !self.stops_first {
             let sentence = "this server would add itself again, and the cluster needs its vote until it is removed";

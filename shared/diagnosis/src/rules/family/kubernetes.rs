@@ -99,16 +99,15 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         "Find the cause over ssh. If the member must be replaced, that report prints the command. \
          {SSH_USER}"
     );
-    Some(
-        WITH_MEMBER
-            .finding(member.subject(), cause)
-            .shown_by(
-                format!("node {}", node.name),
-                "the Ready condition is Unknown",
-            )
-            .remedied(remedy)
-            .with_command(view.commands().over_ssh("kubectl etcd-health")),
-    )
+    let finding = WITH_MEMBER
+        .finding(member.subject(), cause)
+        .shown_by(
+            format!("node {}", node.name),
+            "the Ready condition is Unknown",
+        )
+        .remedied(remedy)
+        .with_command(view.commands().over_ssh("kubectl etcd-health"));
+    Some(view.advise_removal_if_gone(finding, member))
 }
 
 fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {

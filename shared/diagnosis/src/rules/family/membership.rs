@@ -376,7 +376,7 @@ fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     )
                     .shown_by("member list", listed.peer_urls.join(", "))
                     .shown_by("nodes", addresses(&kubernetes.nodes))
-                    .with_commands(view.remove_command(member)),
+                    .with_commands(view.remove_command(member).filter(|_| !member.is_own)),
             );
         }
     }

@@ -36,8 +36,8 @@ const UNREACHABLE: Rule = Rule {
     condition: "the connection to its client URL times out, or there is no route",
     authority: "--dial-timeout",
     meaning: "The node is off, or packets are dropped on the way. etcd may still be running.",
-    remedy: "Check the node, its network and any firewall on ports 2379 and 2380. Do not replace \
-             the member while it may be running.",
+    remedy: "If the machine should be running, check its power, its network and any firewall on \
+             ports 2379 and 2380. Do not replace the member while it may be running.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const REFUSED: Rule = Rule {
@@ -287,12 +287,22 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
             view.commands().log_command(process)
         }
     });
-    let again = view.commands().next_health_command();
     let mut finding = finding.with_commands(looking);
-    if finding.id == UNREACHABLE.id {
-        return advise_unreachable(view, member, finding);
+    if [UNREACHABLE.id, NAME.id].contains(&finding.id.as_str()) {
+        if let Some(sign) = view.sign_of_life(member) {
+            finding = finding.remedied(format!(
+                "The member is running, because {sign}. Check the network and any firewall \
+                 between this machine and its client port."
+            ));
+        }
+        let probe = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
+        return view.advise_removal_if_gone(finding.with_commands(probe), member);
     }
-    finding = finding.with_command(again);
+    // Alone, the command that was just run would be no advice.
+    let again = view.commands().next_health_command();
+    if !finding.remedy.commands.is_empty() || again != view.commands().health_command() {
+        finding = finding.with_command(again);
+    }
     let log_tells_why = [REFUSED.id, NO_ANSWER.id, BROKEN.id].contains(&finding.id.as_str());
     if log_tells_why
         && member.seen.process.is_none()
@@ -303,37 +313,5 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
              logs -`.",
         );
     }
-    finding
-}
-
-/// Only the operator knows whether the machine is gone, so the advice covers both cases.
-fn advise_unreachable(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    finding: Finding,
-) -> Finding {
-    let probe = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
-    let mut finding = finding.with_commands(probe);
-    if let Some(sign) = view.sign_of_life(member) {
-        return finding.remedied(format!(
-            "The member is running, because {sign}. Check the network and any firewall between \
-             this machine and its client port."
-        ));
-    }
-    let Some(removal) = view
-        .remove_command(member)
-        .filter(|command| command.contains("--destroyed"))
-    else {
-        return finding;
-    };
-    if view.has_lost_its_node(member) {
-        finding.cause += "; it has no Node in Kubernetes any more";
-    }
-    finding
-        .remedied(
-            "If the machine should be running, check its power, its network and any firewall on \
-             ports 2379 and 2380. Only if it is permanently gone, remove its member with the last \
-             command. Do that before you add a new machine.",
-        )
-        .with_command(removal)
+    view.advise_removal_if_gone(finding, member)
 }

@@ -206,7 +206,10 @@ fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
     assert_eq!(top(observation.clone()), "node-down-with-member");
     assert_eq!(
         commands(&observation),
-        ["kubectl etcd-health --ssh '{address}'"]
+        [
+            "kubectl etcd-health --ssh '{address}'",
+            "kubectl etcd-replace remove n2 --destroyed n2"
+        ]
     );
     let panic = "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
     set_log(&mut observation.members[1], &[panic]);

@@ -306,7 +306,10 @@ fn a_removed_member_that_still_starts_is_on_top() {
     assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
     assert_eq!(
         assessment.findings[0].remedy.commands,
-        ["kubectl etcd-replace node etcd-n3 --docker-host 'ssh://root@{address}'"]
+        [
+            "kubectl etcd-replace node etcd-n3 --docker-host 'ssh://root@{address}'",
+            "kubectl etcd-replace remove etcd-n3 --docker-host 'ssh://root@{address}'"
+        ]
     );
 }
 

@@ -49,7 +49,7 @@ fn unreachable_is_not_dead_so_no_replacement_is_advised() {
     let assessment = assess(observation);
     assert!(assessment.members[1].health.is_unknown());
     let commands = &assessment.findings[0].remedy.commands;
-    assert!(!commands.iter().any(|c| c.contains("etcd-replace")));
+    assert!(!commands.iter().any(|c| c.contains("etcd-replace node")));
     assert!(assessment.summary.contains("members is unknown"));
 }
 
