@@ -55,7 +55,7 @@ pub fn quorum_loss_is_reported(stand: &Stand) {
     for words in ["--via local", "--ssh", "remove, replace or wipe anything"] {
         assert!(output.stderr.contains(words), "{words}: {output:?}");
     }
-    assert!(!output.stderr.contains("etcd-replace remove"), "{output:?}");
+    assert!(!output.stderr.contains("replace remove"), "{output:?}");
     assert_eq!(before, stand.picture(0, 1));
     let (code, report) = stand.health(&[]);
     assert_eq!(report["verdict"], "quorum-lost", "{report}");

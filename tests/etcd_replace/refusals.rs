@@ -127,7 +127,7 @@ fn an_engine_that_cannot_be_reached(stand: &Stand) {
     assert!(output.stderr.contains("(node-unreachable)"), "{output:?}");
     // Where the machine is gone for good: the removal and the distribution's own join.
     for command in [
-        "etcd-replace remove etcd-n2 --destroyed",
+        "remove etcd-n2 --destroyed etcd-n2",
         "rke up",
         "kubeadm join",
     ] {
@@ -150,9 +150,7 @@ fn the_container_is_gone() {
     assert_eq!(output.code, Some(3), "{output:?}");
     assert!(output.stderr.contains("(process-absent)"), "{output:?}");
     assert!(
-        output
-            .stderr
-            .contains("etcd-replace remove etcd-n2 --destroyed"),
+        output.stderr.contains("remove etcd-n2 --destroyed etcd-n2"),
         "{output:?}"
     );
     assert_eq!(before, stand.picture(0, 1));

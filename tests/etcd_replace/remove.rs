@@ -160,7 +160,6 @@ fn removed_machines_come_back(stand: &Stand) {
     assert_retired(stand, 4);
     run(stand, &format!("{join} --yes"), 0, &[]);
     assert_members(stand, &[0, 1, 2, 3]);
-    run(stand, &format!("cleanup etcd-n5 --yes {access}"), 0, &[]);
 }
 
 fn a_stuck_learner(stand: &Stand) {

@@ -43,7 +43,7 @@ fn the_successor_of_a_lost_machine_joins_at_another_address() {
     println!("{}{}", output.stderr, output.stdout);
     assert_eq!(output.code, Some(0));
     let mut lines = output.stdout.lines();
-    let join = lines.find_map(|line| line.split_once("kubectl etcd-replace node NEW_NAME"));
+    let join = lines.find_map(|line| line.split_once(" node NEW_NAME"));
     let address = lab.node(NEW).address.to_string();
     let access = join.unwrap().1.replace("NEW_ADDRESS", &address);
     operator.replace(&format!("node n4 --yes {access}"), 0, &[]);
