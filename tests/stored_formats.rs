@@ -99,3 +99,14 @@ fn the_journal_of_a_recovery_is_read() {
     assert_eq!(run.recovery_step, Some(engine::StepId::Unlock));
     assert_eq!(run.outcome, Some(Outcome::Recovered));
 }
+
+/// Commit 65de3b7 added the operation and the choices to the journal.
+#[test]
+fn the_journal_of_a_removal_is_read() {
+    let runs = load_all(&fixture("../format-operations")).unwrap();
+    for line in read(runs[0].folder.join(JOURNAL)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(runs[0].operation, engine::Kind::Remove);
+    assert_eq!(runs[0].outcome, Some(Outcome::Removed));
+}

@@ -22,14 +22,7 @@ pub fn full_database() {
         0,
         "systemctl stop etcd; cp -a /var/lib/etcd/. /mnt; mount --bind /mnt /var/lib/etcd",
     );
-    for node in 0..3 {
-        let script = format!(
-            "cd /etc/systemd/system; mkdir -p etcd.service.d
-             printf '[Service]\\nEnvironment=ETCD_QUOTA_BACKEND_BYTES={QUOTA}\\n' > etcd.service.d/quota.conf
-             systemctl daemon-reload; systemctl restart etcd"
-        );
-        shell(node, &script);
-    }
+    set_quota(&lab, QUOTA);
     lab.wait_healthy().unwrap();
     let access = format!("--ssh ubuntu@{}", lab.node(0).address);
     let user = User::new(access, &lab.directory().join("bin"));
@@ -54,7 +47,10 @@ pub fn full_database() {
     shell(0, "rm /mnt/filler");
     data.assert_repairs("/registry/", || drop(user.expect(&advice, 0, &[VERIFIED])));
 
-    data.fill(100);
+    // The alarm counts free pages too, so filling alone can leave the live data below the quota.
+    assert!((0..7).all(|name| data.put(name)));
+    set_quota(&lab, "6291456");
+    data.fill(1);
     let before = data.keys("/registry/");
     let phrases = ["(over-quota)", "blobs"];
     let text = user.expect(&advice, REFUSED, &phrases);
@@ -74,6 +70,17 @@ pub fn full_database() {
         shell(node, "systemctl stop etcd");
     }
     user.expect(&user.replace("snapshot alone.db"), 0, &["n1 had no quorum"]);
+}
+
+fn set_quota(lab: &ServiceLab, bytes: &str) {
+    let script = format!(
+        "cd /etc/systemd/system; mkdir -p etcd.service.d
+         printf '[Service]\\nEnvironment=ETCD_QUOTA_BACKEND_BYTES={bytes}\\n' > etcd.service.d/quota.conf
+         systemctl daemon-reload; systemctl restart etcd"
+    );
+    for node in 0..3 {
+        lab.shell(node, &script).unwrap();
+    }
 }
 
 fn a_snapshot_is_private_and_sound(user: &User) {

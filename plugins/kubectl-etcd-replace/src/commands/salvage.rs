@@ -27,7 +27,7 @@ Examples:
   # Rebuild the database of a stopped k3s server
   kubectl etcd-replace salvage /var/lib/rancher/k3s/server/db/etcd salvaged.db
   # Use copies of the data directories of three members, and a backup
-  kubectl etcd-replace salvage cp1 cp2 cp3 backup.db salvaged.db --etcd-binary ./etcd";
+  kubectl etcd-replace salvage cp1 cp2 cp3 backup.db salvaged.db";
 
 /// `salvage`.
 #[derive(Args)]

@@ -252,13 +252,15 @@ impl Asker {
                 Err(error) => return failed(&error),
             }
         }
-        Probe::failed(
-            ProbeErrorKind::Server,
-            format!(
-                "{} has not reached revision {revision} yet",
-                client.endpoint()
-            ),
-        )
+        // A member that lost writes never reaches that revision. A hash of its latest revision
+        // cannot be compared, but its header shows how far the member has come.
+        match client.hash_kv(0).await {
+            Ok(hash) => {
+                let revision = hash.header.revision;
+                Probe::answered(HashKv { revision, ..hash }, began.elapsed())
+            }
+            Err(error) => failed(&error),
+        }
     }
 
     /// The certificate chain that a port shows.

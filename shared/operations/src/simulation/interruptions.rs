@@ -221,6 +221,9 @@ fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
         }
         // Directly after the plan, this step makes no request. Every resumed run repeats it.
         untested.remove(&StepId::Observe);
+        // The simulated members have no log, so this step makes no request either. The
+        // `recover-kills` soak interrupts it on real etcd.
+        untested.remove(&StepId::Replay);
         assert!(
             stride > 1 || interruption == Interruption::CtrlC || untested.is_empty(),
             "{kind:?}: {untested:?}"
