@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::stand::Stand;
 
 const REFUSED: i32 = 3;
+const PLANNED: i32 = 4;
 
 #[test]
 fn members_are_removed_without_losing_a_write() {
@@ -158,6 +159,15 @@ fn removed_machines_come_back(stand: &Stand) {
     assert_members(stand, &[0, 1, 2]);
     run(stand, &format!("{retire} --yes"), 0, &[]);
     assert_retired(stand, 4);
+    // Directly after the reconnection, `node` can still find the address unreachable and refuse.
+    until("a plan that is not refused", PATIENCE, || {
+        let words = shlex::split(&format!("{join} --dry-run")).unwrap();
+        let plan = Output::of(stand.command(&[]).args(words));
+        (plan.code == Some(PLANNED))
+            .then_some(())
+            .ok_or(plan.stdout + &plan.stderr)
+    })
+    .unwrap();
     run(stand, &format!("{join} --yes"), 0, &[]);
     assert_members(stand, &[0, 1, 2, 3]);
 }
