@@ -24,15 +24,13 @@ pub const TARGETS: [(&str, &[&str]); 2] = [
     ),
 ];
 
+/// The flags that select the compiler's own linker.
+pub const WITH_LLD: [&str; 2] = ["-Clinker=rust-lld", "-Clinker-flavor=ld.lld"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=program");
-    // A target that is added later must be embedded by the next build.
-    if let Some(targets) = library_directory(TARGETS[0].1[0])
-        .and_then(|path| Some(path.parent()?.parent()?.to_owned()))
-    {
-        println!("cargo::rerun-if-changed={}", targets.display());
-    }
+    watch_installed_targets();
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     let mut embedded = String::from("&[\n");
     let mut any = false;
@@ -59,6 +57,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     embedded.push(']');
     fs::write(out.join("embedded.rs"), embedded)?;
     Ok(())
+}
+
+/// A target that is added later must be embedded by the next build.
+pub fn watch_installed_targets() {
+    if let Some(targets) = library_directory(TARGETS[0].1[0])
+        .and_then(|path| Some(path.parent()?.parent()?.to_owned()))
+    {
+        println!("cargo::rerun-if-changed={}", targets.display());
+    }
 }
 
 /// Whether the standard library for a target is there.
@@ -96,30 +103,49 @@ pub fn build(
         "-Ctarget-feature=+crt-static",
         "-Clink-self-contained=no",
     ];
-    let with_lld = ["-Clinker=rust-lld", "-Clinker-flavor=ld.lld"];
     let with_cc = ["-Clink-args=-nostdlib -nostartfiles -static -no-pie"];
-    let mut said = String::new();
-    for linker in [&with_lld[..], &with_cc[..]] {
-        let flags = [&common[..], linker].concat().join("\u{1f}");
-        let target_dir = out.join("helper-target");
-        let output = cargo()
-            .args(["build", "--quiet", "--release", "--locked"])
-            .arg("--manifest-path")
-            .arg(manifest)
-            .args(["--target", triple])
-            .arg("--target-dir")
-            .arg(&target_dir)
-            // What cargo set for this build must not speak into the inner one.
-            .env("CARGO_ENCODED_RUSTFLAGS", flags)
-            .env_remove("RUSTFLAGS")
-            .env_remove("RUSTC_WORKSPACE_WRAPPER")
-            .env_remove("CARGO_BUILD_TARGET")
-            .env_remove("CARGO_PROFILE_RELEASE_PANIC")
-            .output()?;
-        if output.status.success() {
-            return Ok(target_dir.join(triple).join("release/etcd-node-helper"));
+    let mut errors = String::new();
+    for linker in [&WITH_LLD[..], &with_cc[..]] {
+        let flags = [&common[..], linker].concat();
+        match build_release(
+            cargo(),
+            manifest,
+            triple,
+            &flags,
+            &out.join("helper-target"),
+        ) {
+            Ok(directory) => return Ok(directory.join("etcd-node-helper")),
+            Err(error) => errors.push_str(&error),
         }
-        said.push_str(&String::from_utf8_lossy(&output.stderr));
     }
-    Err(format!("cannot build the helper binary for {triple}:\n{said}").into())
+    Err(format!("cannot build the helper binary for {triple}:\n{errors}").into())
+}
+
+/// Returns the directory with the binaries, or cargo's messages.
+pub fn build_release(
+    mut cargo: Command,
+    manifest: &Path,
+    triple: &str,
+    flags: &[&str],
+    target_dir: &Path,
+) -> Result<PathBuf, String> {
+    let output = cargo
+        .args(["build", "--quiet", "--release", "--locked"])
+        .arg("--manifest-path")
+        .arg(manifest)
+        .args(["--target", triple])
+        .arg("--target-dir")
+        .arg(target_dir)
+        // The settings of the outer build must not affect this one.
+        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
+        .env_remove("RUSTFLAGS")
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
+        .env_remove("CARGO_BUILD_TARGET")
+        .env_remove("CARGO_PROFILE_RELEASE_PANIC")
+        .output()
+        .map_err(|error| error.to_string())?;
+    match output.status.success() {
+        true => Ok(target_dir.join(triple).join("release")),
+        false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+    }
 }

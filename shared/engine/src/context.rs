@@ -238,6 +238,16 @@ impl Context {
         }
     }
 
+    /// Returns the error of [`Self::check_stop`] once there is one, so that it can end a long transfer.
+    pub async fn until_stopped(&self) -> ShownError {
+        loop {
+            if let Err(error) = self.check_stop() {
+                return error;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
     /// Waits before another attempt, which is sent to another member.
     pub async fn pause(&self) -> Result<(), ShownError> {
         self.check_stop()?;

@@ -3,10 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use base::error::{Explain, Kind};
 use thiserror::Error;
-
-use crate::WalIdentityError;
 
 /// Why a file of etcd could not be looked at; damage inside a readable file is a
 /// [`Fault`](super::Fault), not an error.
@@ -49,42 +46,6 @@ impl DbError {
             Self::NotFound { path }
         } else {
             Self::Io { path, source }
-        }
-    }
-}
-
-impl Explain for DbError {
-    fn kind(&self) -> Kind {
-        // As with a log that is not there: nothing can be said about the files.
-        Kind::Unknown
-    }
-
-    fn hint(&self) -> Option<String> {
-        match self {
-            Self::NotFound { .. } | Self::NotADataDir { .. } => Some(
-                "pass a database file, a snapshot or a data directory, for example:\n  \
-                 kubectl etcd-health db /var/lib/etcd"
-                    .to_owned(),
-            ),
-            Self::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => Some(
-                "only the owner can read etcd's files; run this command with `sudo`".to_owned(),
-            ),
-            Self::Io { .. } | Self::NotEtcd { .. } => None,
-        }
-    }
-}
-
-impl Explain for WalIdentityError {
-    fn kind(&self) -> Kind {
-        Kind::Unknown
-    }
-
-    fn hint(&self) -> Option<String> {
-        match self {
-            Self::NoSegment { dir } | Self::Io { path: dir, .. } => {
-                Some(format!("check it with `ls -l {}`", dir.display()))
-            }
-            Self::NotASegment => None,
         }
     }
 }

@@ -17,6 +17,8 @@ mod file;
 mod filefault;
 mod files;
 pub mod format;
+#[cfg(feature = "hints")]
+mod hints;
 mod history;
 mod identity;
 mod layout;
@@ -28,6 +30,7 @@ mod salvage;
 mod snapshot;
 mod source;
 mod state;
+mod summary;
 mod v2;
 mod wal;
 mod window;
@@ -50,6 +53,7 @@ pub use report::{
 };
 pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};
+pub use summary::{DatabaseSummary, Ending, LogSummary, MemberSummary, sound_history};
 pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
     BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, HardState, LogEntry, MemberChange,

@@ -51,9 +51,6 @@ pub enum Bench {
     Fleet,
     /// Health, a replacement and a recovery on kubeadm, compared with kubectl exec and a script
     Kubeadm(kubeadm::BenchKubeadm),
-    /// One check, for `bench db` itself
-    #[command(hide = true)]
-    DbOnce(db::BenchDbOnce),
 }
 
 impl Bench {
@@ -72,7 +69,6 @@ impl Bench {
             Self::Replace(replace) => replace.run(printer),
             Self::Fleet => fleet::run(printer),
             Self::Kubeadm(kubeadm) => kubeadm.run(printer),
-            Self::DbOnce(once) => once.run(printer),
         }
     }
 }

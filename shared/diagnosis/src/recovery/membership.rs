@@ -2,12 +2,12 @@
 
 //! Who the members are, and which other machines may still run the cluster.
 
-use etcd_files::{BOOTSTRAP_TERM, ChangeKind, MemberChange, WalHistory};
+use etcd_files::{BOOTSTRAP_TERM, ChangeKind, Ending, MemberChange, WalHistory};
 
 use super::REVISION_BUMP;
 use super::candidate::Lineage;
 use super::lineage::Lineages;
-use super::survey::{DatabaseFacts, Ending, MemberFacts, Survey};
+use super::survey::{DatabaseFacts, MemberFacts, Survey};
 use crate::model::{ListedMember, MemberId};
 
 /// The member list of the reference history.

@@ -20,7 +20,7 @@ pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Ro
 pub use decision::{BaseData, Evidence, Source};
 pub use lineage::writes_lost_by_force;
 pub use loss::{Loss, Uncertainty};
-pub use survey::{DatabaseFacts, Ending, LogFacts, MemberFacts, SalvageFacts, Survey};
+pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 
 use crate::commands::Commands;
 use crate::model::{Observation, ProcessObservation};

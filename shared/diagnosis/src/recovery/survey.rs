@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use etcd_files::WalHistory;
+use etcd_files::{Ending, WalHistory};
 
 use super::candidate::{Database, Presence};
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
@@ -58,25 +58,6 @@ pub struct LogFacts<'a> {
     /// See [`Log::replayable_from`](super::Log::replayable_from).
     pub replayable_from: Option<u64>,
     pub has_full_history: bool,
-}
-
-/// How a log ends, from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
-    Clean,
-    /// With an incomplete write, which is normal after a crash.
-    Torn,
-    /// Earlier than it once did.
-    Cut,
-    /// At a damaged record, so that etcd cannot read it.
-    Damaged,
-}
-
-impl Ending {
-    /// Whether the log has every entry that etcd finished writing.
-    pub fn is_whole(self) -> bool {
-        matches!(self, Self::Clean | Self::Torn)
-    }
 }
 
 /// A member's database or a snapshot.

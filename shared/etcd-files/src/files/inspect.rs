@@ -43,16 +43,7 @@ pub fn inspect(
     progress: &(dyn Fn(Progress) + Sync),
 ) -> Result<FilesReport, DbError> {
     let files = find_files(path, options.wal_dir.as_deref())?;
-    let mut report = FilesReport {
-        path: path.display().to_string(),
-        files: files.kind,
-        verdict: Verdict::Unknown,
-        changed: Vec::new(),
-        database: None,
-        wal: None,
-        raft_snapshots: Vec::new(),
-        faults: Vec::new(),
-    };
+    let mut report = empty_report(path, files.kind);
     if let Some(single) = &files.single {
         look_at_one(single, &mut report)?;
     } else {
@@ -62,6 +53,40 @@ pub fn inspect(
     }
     report.verdict = verdict(&report);
     Ok(report)
+}
+
+/// Checks a member's two directories, either of which may be missing. Unlike [`inspect`], it judges
+/// the bytes that it read even if a running member has changed the files since.
+pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesReport, DbError> {
+    let files = Files {
+        kind: FilesKind::DataDir,
+        database: Some(snap_dir.join("db")).filter(|path| path.is_file()),
+        snap_dir: Some(snap_dir.to_owned()),
+        wal_dir: wal_dir.is_dir().then(|| wal_dir.to_owned()),
+        is_member: true,
+        single: None,
+    };
+    let mut report = empty_report(snap_dir, files.kind);
+    look_at_all(&files, &InspectOptions::default(), &|_| {}, &mut report)?;
+    if let Some(database) = &mut report.database {
+        database.changed_while_read = false;
+        database.judge();
+    }
+    report.verdict = verdict(&report);
+    Ok(report)
+}
+
+fn empty_report(path: &Path, files: FilesKind) -> FilesReport {
+    FilesReport {
+        path: path.display().to_string(),
+        files,
+        verdict: Verdict::Unknown,
+        changed: Vec::new(),
+        database: None,
+        wal: None,
+        raft_snapshots: Vec::new(),
+        faults: Vec::new(),
+    }
 }
 
 fn look_at_one(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {

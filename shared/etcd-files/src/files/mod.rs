@@ -8,5 +8,6 @@ mod layout;
 mod snapshot_database;
 mod stamps;
 
+pub(crate) use inspect::inspect_member;
 pub use inspect::{InspectOptions, inspect, inspect_bytes};
 pub use layout::{Files, find_files, names_in, snapshot_database_index};

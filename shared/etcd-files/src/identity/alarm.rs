@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use prost::Message;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// An alarm recorded in the database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
     /// The member it is about, in hex as etcd prints it.
-    #[serde(serialize_with = "crate::report::hex_id")]
+    #[serde(with = "crate::report::hex_id")]
     pub member_id: u64,
     /// Which.
     pub alarm: AlarmKind,
 }
 
 /// The alarms of etcd (`etcdserverpb.AlarmType`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
     /// The quota is used up: no writes.

@@ -10,7 +10,7 @@ use crate::mvcc::{Compaction, Revision};
 ///
 /// etcd 3.4 records its members too, but neither term nor confState. The cluster id stands in the
 /// WAL only.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The members known to the file.
     pub members: Vec<Member>,
@@ -40,7 +40,7 @@ pub struct Identity {
 }
 
 /// A member of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Its id in hex, as etcd prints it.
     pub id: String,
@@ -55,7 +55,7 @@ pub struct Member {
 }
 
 /// Raft's configuration (`raftpb.ConfState`), ids in hex.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfState {
     /// Members with a vote.
     pub voters: Vec<String>,

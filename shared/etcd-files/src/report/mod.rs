@@ -3,13 +3,12 @@
 //! What a look at etcd's files brings, as data with a stable JSON.
 
 mod database;
-mod ids;
+pub(crate) mod hex_id;
 mod verdict;
 mod whole;
 
 pub use database::{
     BucketUse, DbReport, HeldState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
 };
-pub(crate) use ids::hex_id;
 pub use verdict::Verdict;
 pub use whole::{FilesKind, FilesReport};

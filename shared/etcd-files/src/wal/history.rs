@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::report::EntryPosition;
 
 /// The term of the entries that a member writes by itself when it creates a cluster. The first
@@ -11,7 +13,7 @@ use super::report::EntryPosition;
 pub const BOOTSTRAP_TERM: u64 = 1;
 
 /// The entries of a log that raft would load, without their contents.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHistory {
     /// The index before the first of `entries`.
     offset: u64,
@@ -28,7 +30,8 @@ pub struct WalHistory {
 }
 
 /// An entry without its content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PackedEntry", into = "PackedEntry")]
 pub struct LogEntry {
     pub term: u64,
     /// The CRC-32C of its content.
@@ -36,8 +39,27 @@ pub struct LogEntry {
     pub kind: EntryKind,
 }
 
+/// A log can have a million entries, so they are serialized without field names.
+type PackedEntry = (u64, u32, EntryKind);
+
+impl From<LogEntry> for PackedEntry {
+    fn from(entry: LogEntry) -> Self {
+        (entry.term, entry.checksum, entry.kind)
+    }
+}
+
+impl From<PackedEntry> for LogEntry {
+    fn from((term, checksum, kind): PackedEntry) -> Self {
+        Self {
+            term,
+            checksum,
+            kind,
+        }
+    }
+}
+
 /// What an entry does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryKind {
     /// A new leader's empty entry, or one from the bootstrap. Two clusters that were created with
     /// the same settings write the same ones.
@@ -49,7 +71,7 @@ pub enum EntryKind {
 }
 
 /// An entry that changes the member list. etcd may have rejected it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChange {
     pub position: EntryPosition,
     pub member_id: u64,
@@ -59,7 +81,7 @@ pub struct MemberChange {
 }
 
 /// How an entry changes the member list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeKind {
     /// Adds a voter, or promotes a learner.
     AddVoter,
@@ -71,7 +93,7 @@ pub enum ChangeKind {
 }
 
 /// When the member first received data from a leader.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum Arrival {
     /// The start of the log was purged.
     #[default]

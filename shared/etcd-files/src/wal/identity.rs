@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::frame::{Frame, frame_at};
@@ -13,13 +13,13 @@ use crate::source::{FileSource, Source};
 use crate::window::Window;
 
 /// Whose log a WAL is: every segment begins with it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalIdentity {
     /// The member's id.
-    #[serde(serialize_with = "crate::report::hex_id")]
+    #[serde(with = "crate::report::hex_id")]
     pub member_id: u64,
     /// The cluster's id.
-    #[serde(serialize_with = "crate::report::hex_id")]
+    #[serde(with = "crate::report::hex_id")]
     pub cluster_id: u64,
 }
 

@@ -4,6 +4,7 @@
 //! not yet know to be committed.
 
 use prost::Message as _;
+use serde::{Deserialize, Serialize};
 
 use super::frame::encode_frame;
 use super::history::BOOTSTRAP_TERM;
@@ -14,7 +15,7 @@ use super::segment::segment_name;
 use crate::raftsnap::RaftSnapshot;
 
 /// How a copy of a log can be replayed to its last entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalReplay {
     /// The last entry, or the raft snapshot that replaced it.
     pub end: EntryPosition,
@@ -28,7 +29,7 @@ pub struct WalReplay {
 }
 
 /// A point at which etcd can start reading a log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayStart {
     /// The database must contain the entries up to this one.
     pub index: u64,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::identity::WalIdentity;
 use crate::fault::Severity;
@@ -60,7 +60,7 @@ impl WalReport {
 }
 
 /// One segment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentReport {
     /// The file name.
     pub name: String,
@@ -73,7 +73,7 @@ pub struct SegmentReport {
 }
 
 /// An entry of the raft log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryPosition {
     /// Its index.
     pub index: u64,
@@ -87,7 +87,7 @@ pub struct HardState {
     /// The term.
     pub term: u64,
     /// Whom this member voted for in it, in hex.
-    #[serde(serialize_with = "crate::report::hex_id")]
+    #[serde(with = "crate::report::hex_id")]
     pub vote: u64,
     /// The last committed entry it knew of.
     pub commit: u64,

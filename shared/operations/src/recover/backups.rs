@@ -3,7 +3,6 @@
 //! Backups as the distributions write them: where they are, and how they become a plain snapshot.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -13,14 +12,13 @@ use base::shell::quote;
 use cli::system::free_bytes;
 use cluster::machine::Metadata;
 use diagnosis::model::{Refusal, RefusalId};
-use etcd_files::DbReport;
+use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use node::Places;
-use sha2::{Digest as _, Sha256};
 
 use super::Recovery;
 use super::distributions::has_own_procedure;
-use super::files::{blocking, check_database, identity, local_error, sound};
+use super::files::{append_checksum, blocking, check_database, local_error, sound};
 use super::workspace::Workspace;
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
@@ -87,7 +85,7 @@ impl Recovery {
         &self,
         path: &Path,
         unpacked: &Path,
-    ) -> Result<DbReport, ShownError> {
+    ) -> Result<DatabaseSummary, ShownError> {
         let progress = self.context.progress("opening the snapshot", None);
         let (from, to) = (path.to_owned(), unpacked.to_owned());
         let is_archive = blocking(move || archive::unpack(&from, &to)).await?;
@@ -263,24 +261,20 @@ impl Recovery {
         if !self.owns(&report) {
             return Err(ShownError::failed("it belongs to another cluster"));
         }
-        match report.trailer {
-            Some(_) => {}
-            None if backup.node.is_some() && backup.path.ends_with(BARE_DATABASE) => {
-                let copy = copy.to_owned();
-                blocking(move || append_checksum(&copy).map_err(local_error(&copy))).await?;
-            }
-            None => {
+        if !report.has_checksum {
+            if backup.node.is_none() || !backup.path.ends_with(BARE_DATABASE) {
                 return Err(ShownError::failed(
                     "it has no checksum, so it may be truncated",
                 ));
             }
+            append_checksum(copy).await?;
         }
         Ok(database.revision)
     }
 
     /// Nobody chose this file, so it needs an id or an address in common with the members.
-    fn owns(&self, report: &DbReport) -> bool {
-        identity(report).is_some_and(|identity| {
+    fn owns(&self, report: &DatabaseSummary) -> bool {
+        report.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
                 (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
@@ -374,12 +368,4 @@ async fn files_on(node: &Workspace) -> Vec<(String, Metadata)> {
         }
     }
     found
-}
-
-/// Turns a database whose pages were checked into a snapshot.
-fn append_checksum(path: &Path) -> io::Result<()> {
-    let mut file = File::options().read(true).append(true).open(path)?;
-    let mut hasher = Sha256::new();
-    io::copy(&mut file, &mut hasher)?;
-    file.write_all(&hasher.finalize())
 }

@@ -12,7 +12,6 @@ use engine::Failure;
 use node::LOCK_FILE;
 
 use super::Recovery;
-use super::files::{identity, sound};
 use super::member::Member;
 use super::plan::rejoins;
 use crate::replace::refusals::certificate::fault;
@@ -27,15 +26,15 @@ impl Recovery {
             return Ok(());
         };
         let report = self.check_backup(path, &self.unpacked_snapshot()).await?;
-        let problem = match (sound(&report), &report.trailer) {
-            (Some(_), Some(_)) => {
+        let problem = match (report.is_sound, report.has_checksum) {
+            (true, true) => {
                 self.snapshot = Some(report);
                 return Ok(());
             }
-            (Some(_), None) => {
+            (true, false) => {
                 "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
             }
-            (None, _) => "is truncated, corrupt or not an etcd snapshot",
+            (false, _) => "is truncated, corrupt or not an etcd snapshot",
         };
         let path = path.to_string_lossy();
         let refusal = Refusal::new(
@@ -47,7 +46,8 @@ impl Recovery {
     }
 
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
-        let written_by = self.snapshot.as_ref().and_then(identity).and_then(|found| {
+        let written_by = self.snapshot.as_ref().and_then(|snapshot| {
+            let found = snapshot.identity.as_ref()?;
             let version = found.storage_version.as_ref();
             version.or(found.cluster_version.as_ref())?.parse().ok()
         });
@@ -216,7 +216,7 @@ impl Recovery {
 
     /// The replay has no TLS, so a client certificate cannot stand in for a password.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let mut identities = self.databases().chain(&self.snapshot).filter_map(identity);
+        let mut identities = (self.databases().chain(&self.snapshot)).flat_map(|it| &it.identity);
         let needs_login = match self.salvage() {
             Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
             None => {

@@ -9,17 +9,17 @@ use diagnosis::model::{
     ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId,
 };
 use diagnosis::recovery::{
-    Database, DatabaseFacts, Ending, Evidence, LogFacts, MemberFacts, Presence, Survey,
+    Database, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey,
 };
 use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
 use diagnosis::view::{ClusterView, Target};
 use engine::Failure;
-use etcd_files::{AlarmKind, DbReport, FileFaultKind, Identity, Severity, Verdict};
+use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity};
 use futures_util::future::try_join_all;
 use node::view::RuntimeState;
 
 use super::Recovery;
-use super::files::{self, MemberFiles, identity, local_error, sound};
+use super::files::{self, MemberFiles, local_error};
 use super::member::{Member, advertised};
 use super::record::MemberRecord;
 use engine::refuse;
@@ -34,15 +34,13 @@ impl Recovery {
         unknown.dedup_by(|a, b| a.peer_urls == b.peer_urls);
         self.salvage = None;
         loop {
-            let progress = self.context.progress("reading the members' files", Some(0));
+            let progress = self.context.progress("checking the members' files", None);
             self.add_members(unknown.into_iter().map(record).collect())
                 .await?;
-            self.check_local_space().await?;
-            try_join_all(self.members.iter_mut().filter_map(|member| {
-                Some(member.files.refresh(member.workspace.as_ref()?, &progress))
-            }))
-            .await?;
+            self.check_on_nodes().await?;
             drop(progress);
+            self.check_local_space().await?;
+            self.check_copies().await?;
             unknown = self.survey().unknown_members();
             if unknown.is_empty() {
                 // The salvaged member list may be the only one that can be read.
@@ -66,6 +64,36 @@ impl Recovery {
         Ok(())
     }
 
+    async fn check_on_nodes(&mut self) -> Result<(), ShownError> {
+        let context = &self.context;
+        let members = self.members.iter_mut();
+        try_join_all(members.map(async |member| {
+            if let Some(workspace) = &member.workspace
+                && !member.files.is_copied
+                && let Some(reason) = member.files.check_on_node(workspace).await?
+            {
+                context.note(&format!(
+                    "The files of {} are copied to this machine, because they could not be checked on its node: {reason}.",
+                    member.name()
+                ));
+            }
+            Ok(())
+        }))
+        .await
+        .map(drop)
+    }
+
+    async fn check_copies(&mut self) -> Result<(), ShownError> {
+        if !self.members.iter().any(|member| member.files.is_copied) {
+            return Ok(());
+        }
+        let progress = self.context.progress("copying the members' files", Some(0));
+        let members = self.members.iter_mut().filter(|m| m.files.is_copied);
+        let checks =
+            members.filter_map(|m| Some(m.files.check_copy(m.workspace.as_ref()?, &progress)));
+        try_join_all(checks).await.map(drop)
+    }
+
     fn observed_list(&self) -> Vec<ListedMember> {
         let separate = ClusterView::new(&self.observation).members_to_reunite();
         if !separate.is_empty() {
@@ -79,16 +107,15 @@ impl Recovery {
 
     async fn check_local_space(&self) -> Result<(), Failure> {
         let (mut copies, mut largest) = (0, 0);
-        for member in self
-            .members
-            .iter()
-            .filter(|member| member.files.report.is_none())
-        {
-            let Some(workspace) = &member.workspace else {
-                continue;
+        for member in &self.members {
+            let files = &member.files;
+            let is_uncopied = files.is_copied && files.summary.is_none();
+            let listing = match &member.workspace {
+                Some(workspace) if is_uncopied => &files::list(workspace).await?,
+                _ => &files.listing,
             };
-            for (_, metadata) in files::list(workspace).await?.values() {
-                copies += metadata.size_bytes;
+            for (_, metadata) in listing.values() {
+                copies += if is_uncopied { metadata.size_bytes } else { 0 };
                 largest = largest.max(metadata.size_bytes);
             }
         }
@@ -100,7 +127,7 @@ impl Recovery {
             Some(free) if free < needed => refuse(Refusal::new(
                 RefusalId::SnapshotNoRoom,
                 format!(
-                    "copies of the members' files need {} in \"{}\", but only {} is free",
+                    "the recovery needs {} in \"{}\", but only {} is free",
                     human_bytes(needed as i64),
                     directory.display(),
                     human_bytes(free as i64)
@@ -111,7 +138,7 @@ impl Recovery {
         }
     }
 
-    pub(crate) fn databases(&self) -> impl Iterator<Item = &DbReport> {
+    pub(crate) fn databases(&self) -> impl Iterator<Item = &DatabaseSummary> {
         self.members
             .iter()
             .filter_map(|member| member.files.database())
@@ -163,8 +190,7 @@ impl Recovery {
                     .to_owned(),
             );
         }
-        let verdict = files.report.as_ref().map(|report| report.verdict);
-        let is_sound = verdict.is_some_and(|verdict| verdict <= Verdict::Warning);
+        let is_sound = files.summary.as_ref().is_some_and(|it| it.is_sound);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,
@@ -181,10 +207,10 @@ impl Recovery {
                 applied_index: status.raft_applied_index,
                 revision: status.header.revision,
             }),
-            has_files: files.report.is_some(),
+            has_files: files.summary.is_some(),
             log: log_facts(member),
             database: files.database().and_then(database_facts),
-            // A copy of a database that etcd is writing to looks damaged, but shows that it works.
+            // A database that etcd is writing to can look damaged, but the writes show that it works.
             can_start: (is_sound || (files.is_changing && is_running))
                 && (is_running || !is_forced),
             problems,
@@ -219,48 +245,35 @@ fn record(entry: ListedMember) -> MemberRecord {
 
 fn file_problems(files: &MemberFiles) -> Vec<String> {
     let mut problems = files.read_errors.clone();
-    let Some(report) = &files.report else {
+    let Some(summary) = &files.summary else {
         problems.push("it has no data".to_owned());
         return problems;
     };
-    if let Some(database) = files.database().filter(|report| sound(report).is_none()) {
-        let kinds = database.fault_counts.keys();
-        let kinds: Vec<_> = kinds.map(|kind| kind.replace('_', " ")).collect();
-        problems.push(format!("its database is damaged ({})", kinds.join(", ")));
+    if let Some(database) = files.database().filter(|database| !database.is_sound) {
+        let kinds = database.fault_kinds.join(", ").replace('_', " ");
+        problems.push(format!("its database is damaged ({kinds})"));
     }
-    let log_faults = report.wal.iter().flat_map(|wal| &wal.faults);
-    let faults = log_faults
-        .chain(&report.faults)
-        .filter(|fault| !fault.is_before_start && fault.severity > Severity::Note);
-    problems.extend(faults.map(|fault| fault.words.clone()));
+    problems.extend_from_slice(&summary.problems);
     problems
 }
 
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
-    let (files, report) = (&member.files, member.files.report.as_ref()?);
-    let (wal, replay) = (report.wal.as_ref()?, files.replay.as_ref());
-    let ending_of = |kind: &FileFaultKind| match kind {
-        FileFaultKind::TornTail | FileFaultKind::BytesBehindEnd => Ending::Torn,
-        _ => Ending::Cut,
-    };
-    let faults = wal.faults.iter().filter(|fault| !fault.is_before_start);
-    let mut others = report.faults.iter().map(|fault| &fault.kind);
-    let is_cut = files.read_errors.iter().any(|error| error.contains("wal/"))
-        || others.any(|kind| matches!(kind, FileFaultKind::DatabaseAheadOfWal { .. }));
+    let (files, log) = (&member.files, member.files.log()?);
+    let replay = log.replay.as_ref();
+    let lacks_segment = files.read_errors.iter().any(|error| error.contains("wal/"));
     let oldest_start = replay.and_then(|replay| Some(replay.starts.first()?.index));
-    let only_start = wal.last_snapshot.filter(|_| {
+    let only_start = log.last_snapshot.filter(|_| {
         let version = member.version;
         version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version))
     });
     let replayable_from = oldest_start.map(|oldest| only_start.map_or(oldest, |only| only.index));
     Some(LogFacts {
         owner: files.log_owner()?,
-        cluster_id: ClusterId(wal.identity?.cluster_id),
-        history: files.history.as_ref()?,
-        ending: match faults.map(|fault| ending_of(&fault.kind)).max() {
-            _ if wal.is_damaged_from_start() => Ending::Damaged,
-            _ if is_cut => Ending::Cut,
-            ending => ending.unwrap_or(Ending::Clean),
+        cluster_id: ClusterId(log.identity?.cluster_id),
+        history: &log.history,
+        ending: match lacks_segment {
+            true => log.ending.max(Ending::Cut),
+            false => log.ending,
         },
         replayable_from,
         has_full_history: replay.is_some_and(|replay| replay.has_full_history)
@@ -278,8 +291,8 @@ pub(super) fn listed(member: &etcd_files::Member) -> ListedMember {
     }
 }
 
-fn database_facts(report: &DbReport) -> Option<DatabaseFacts> {
-    let identity = identity(report)?;
+fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {
+    let identity = summary.identity.as_ref()?;
     let members = identity.members.iter().map(|member| ListedMember {
         // Most 3.5 releases do not store a promotion in the member's own entry.
         is_learner: match &identity.conf_state {
@@ -294,9 +307,9 @@ fn database_facts(report: &DbReport) -> Option<DatabaseFacts> {
     Some(DatabaseFacts {
         state: Database {
             applied_index: identity.consistent_index.unwrap_or(0),
-            revision: files::revision(report).unwrap_or(0),
+            revision: summary.revision.unwrap_or(0),
         },
-        is_sound: sound(report).is_some(),
+        is_sound: summary.is_sound,
         members: members.collect(),
         removed: removed.filter_map(|id| id.parse().ok()).collect(),
         corrupt: corrupt.map(|alarm| MemberId(alarm.member_id)).collect(),

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Copies of the members' files and snapshots on this machine, and their checks.
+//! The checks of the members' files, on their nodes or on copies on this machine.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
+use std::io::{self, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -14,10 +14,11 @@ use diagnosis::model::MemberId;
 use diagnosis::recovery::Database;
 use engine::Context;
 use etcd_files::{
-    CheckOptions, DbReport, FilesReport, Identity, InspectOptions, Verdict, WalHistory, WalReplay,
-    WalScan, segment_name,
+    CheckOptions, DatabaseSummary, LogSummary, MemberSummary, WalHistory, segment_name,
+    sound_history,
 };
 use indicatif::ProgressBar;
+use sha2::{Digest as _, Sha256};
 
 use super::workspace::Workspace;
 
@@ -66,17 +67,18 @@ impl Drop for CopyDirectory {
 /// A file on a node, by its path below `member/`.
 pub(crate) type Listing = BTreeMap<String, (String, Metadata)>;
 
-/// The checked copy of one member's files.
+/// One member's files and their check.
 #[derive(Default)]
 pub(crate) struct MemberFiles {
+    /// Whether the files are copied to `directory` and checked there, instead of on their node.
+    pub is_copied: bool,
     pub directory: PathBuf,
     pub listing: Listing,
-    /// Whether etcd wrote to the database while it was copied.
+    /// Whether etcd wrote to the database while it was read.
     pub is_changing: bool,
     pub read_errors: Vec<String>,
-    pub report: Option<FilesReport>,
-    pub history: Option<WalHistory>,
-    pub replay: Option<WalReplay>,
+    /// `None` if the member has no files.
+    pub summary: Option<MemberSummary>,
 }
 
 /// The files that etcd reads when it starts.
@@ -104,8 +106,30 @@ pub(crate) async fn list(workspace: &Workspace) -> Result<Listing, ShownError> {
 }
 
 impl MemberFiles {
+    /// Checks the files on their node, if they have changed since the last call. If that is not
+    /// possible, it returns the reason, and the files must be copied from then on.
+    pub async fn check_on_node(
+        &mut self,
+        workspace: &Workspace,
+    ) -> Result<Option<String>, ShownError> {
+        let listing = list(workspace).await?;
+        if listing == self.listing {
+            return Ok(None);
+        }
+        match (workspace.inspect_member(&listing).await?).and_then(|it| if_listed(it, &listing)) {
+            Ok(summary) => {
+                (self.listing, self.summary) = (listing, Some(summary));
+                self.note_changes(workspace).await.map(|()| None)
+            }
+            Err(reason) => {
+                (self.is_copied, self.listing, self.summary) = (true, Listing::new(), None);
+                Ok(Some(reason))
+            }
+        }
+    }
+
     /// Copies the files that have changed since the last call, and checks the copy.
-    pub async fn refresh(
+    pub async fn check_copy(
         &mut self,
         workspace: &Workspace,
         progress: &ProgressBar,
@@ -136,79 +160,100 @@ impl MemberFiles {
         for outdated in previous.keys().map(|name| self.directory.join(name)) {
             fs::remove_file(&outdated).map_err(local_error(&outdated))?;
         }
-        let now = workspace.metadata(&workspace.places.database()).await?;
-        self.is_changing = self
-            .listing
-            .get("snap/db")
-            .is_some_and(|file| Some(file.1) != now);
-        let directory = self.directory.clone();
-        (self.report, self.history, self.replay) = blocking(move || {
-            let report = etcd_files::inspect(&directory, &InspectOptions::default(), &|_| {})?;
-            let Some(wal) = &report.wal else {
-                return Ok((Some(report), None, None));
-            };
-            let scan = WalScan::read(&directory.join("wal"), wal);
-            let scan = scan.map_err(local_error(&directory))?;
-            let replay = WalReplay::of(&scan, wal, &report.raft_snapshots);
-            Ok((Some(report), Some(scan.history), replay))
-        })
-        .await?;
+        self.note_changes(workspace).await?;
+        let (snap, wal) = (self.directory.join("snap"), self.directory.join("wal"));
+        self.summary = Some(blocking(move || Ok(MemberSummary::read(&snap, &wal)?)).await?);
         Ok(())
     }
 
-    /// Makes the next refresh copy the end of the log, which a coarse timestamp may show as unchanged.
+    async fn note_changes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
+        let now = workspace.metadata(&workspace.places.database()).await?;
+        let listed = self.listing.get("snap/db");
+        self.is_changing = listed.is_some_and(|file| Some(file.1) != now);
+        Ok(())
+    }
+
+    /// Makes the next check read the end of the log, which a coarse timestamp may show as unchanged.
     pub(crate) fn forget_last_segment(&mut self) {
         self.listing.pop_last();
     }
 
+    pub fn log(&self) -> Option<&LogSummary> {
+        self.summary.as_ref()?.log.as_ref()
+    }
+
     /// The member that its log belongs to.
     pub fn log_owner(&self) -> Option<MemberId> {
-        let wal = self.report.as_ref()?.wal.as_ref()?;
-        Some(MemberId(wal.identity?.member_id))
+        Some(MemberId(self.log()?.identity?.member_id))
     }
 
     /// The check of the database, whether that is sound or not.
-    pub fn database(&self) -> Option<&DbReport> {
-        self.report.as_ref()?.database.as_ref()
+    pub fn database(&self) -> Option<&DatabaseSummary> {
+        self.summary.as_ref()?.database.as_ref()
     }
 }
 
-pub(crate) fn identity(report: &DbReport) -> Option<&Identity> {
-    Some(&report.state.as_ref()?.identity)
-}
-
-pub(crate) fn revision(report: &DbReport) -> Option<i64> {
-    Some(report.state.as_ref()?.content.as_ref()?.current_revision)
+/// A recovery can only use the files that it has listed, so the summary must be about those.
+fn if_listed(summary: MemberSummary, listing: &Listing) -> Result<MemberSummary, String> {
+    let segments = summary.log.iter().flat_map(|log| &log.segments);
+    let replay = summary.log.iter().flat_map(|log| &log.replay);
+    let starts = replay.flat_map(|replay| &replay.starts);
+    let snapshots = starts.flat_map(|start| &start.raft_snapshot);
+    let unlisted = (segments.map(|segment| format!("wal/{}", segment.name)))
+        .chain(snapshots.map(|name| format!("snap/{name}")))
+        .find(|name| !listing.contains_key(name));
+    match unlisted {
+        Some(name) => Err(format!("{name:?} is new or was not written by etcd")),
+        None if summary.database.is_some() != listing.contains_key("snap/db") => {
+            Err("the database was created or removed during the check".to_owned())
+        }
+        None => Ok(summary),
+    }
 }
 
 /// How far a database has come, if it is sound.
-pub(crate) fn sound(report: &DbReport) -> Option<Database> {
+pub(crate) fn sound(summary: &DatabaseSummary) -> Option<Database> {
     let database = Database {
-        applied_index: identity(report)?.consistent_index.unwrap_or(0),
-        revision: revision(report)?,
+        applied_index: summary.identity.as_ref()?.consistent_index.unwrap_or(0),
+        revision: summary.revision?,
     };
-    let has_valid_checksum = report.trailer.as_ref().is_none_or(|sum| sum.matches());
-    (report.verdict <= Verdict::Warning && has_valid_checksum).then_some(database)
+    summary.is_sound.then_some(database)
 }
 
-pub(crate) async fn check_database(path: &Path, context: &Context) -> Result<DbReport, ShownError> {
+pub(crate) async fn check_database(
+    path: &Path,
+    context: &Context,
+) -> Result<DatabaseSummary, ShownError> {
     let _progress = context.progress("checking the snapshot", None);
     let path = path.to_owned();
     blocking(move || {
-        Ok(etcd_files::check_file(
-            &path,
-            CheckOptions::default(),
-            &|_| {},
-        )?)
+        let report = etcd_files::check_file(&path, CheckOptions::default(), &|_| {})?;
+        Ok(DatabaseSummary::from(&report))
     })
     .await
 }
 
-/// The history in a member's log, without copying its database. `None` if the log is not sound.
+/// Turns a database into a snapshot, as `etcdctl snapshot save` writes it.
+pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
+    let path = path.to_owned();
+    let append = |path: &Path| {
+        let mut file = fs::File::options().read(true).append(true).open(path)?;
+        let mut hasher = Sha256::new();
+        io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher)?;
+        file.write_all(&hasher.finalize())?;
+        file.sync_all()
+    };
+    blocking(move || append(&path).map_err(local_error(&path))).await
+}
+
+/// The history in a member's log. `None` if the log is not sound.
 pub(crate) async fn read_history(
     workspace: &Workspace,
     copies: &CopyDirectory,
 ) -> Result<Option<WalHistory>, ShownError> {
+    if let Ok(history) = workspace.inspect_log().await? {
+        return Ok(history);
+    }
     let directory = copies.path.join("log");
     let _ = fs::remove_dir_all(&directory);
     make_private_folder(&directory).map_err(local_error(&directory))?;
@@ -222,15 +267,7 @@ pub(crate) async fn read_history(
             .await?
             .map_err(|error| workspace.error(&format!("read \"{path}\""), error))?;
     }
-    blocking(move || {
-        let read = || {
-            let report = etcd_files::check_wal(&directory, None, &|_| {})?;
-            let scan = WalScan::read(&directory, &report)?;
-            Ok((report.verdict == Verdict::Sound).then_some(scan.history))
-        };
-        read().map_err(local_error(&directory))
-    })
-    .await
+    blocking(move || Ok(sound_history(&directory)?)).await
 }
 
 pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {

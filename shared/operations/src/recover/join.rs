@@ -2,6 +2,8 @@
 
 //! Starts the new cluster and joins the other members with the steps of a replacement.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::rc::Rc;
 
 use base::error::ShownError;
@@ -12,6 +14,8 @@ use engine::journal::{Event, Run, load_all};
 use engine::lock::key;
 use engine::run::execute;
 use engine::{Cluster, Failure};
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use node::MemberDefinition;
 use node::view::RuntimeState;
 
@@ -164,9 +168,12 @@ impl Recovery {
             };
             let mut replacement =
                 Replacement::rejoin(&self.context, cluster, options, joiner).await?;
-            let report = execute(&mut replacement)
-                .await
-                .map_err(|halt| halt.failure)?;
+            // Waiting for a node ends its API server's back-off, so Kubernetes returns during the join.
+            let report = tokio::select! {
+                biased;
+                report = execute(&mut replacement) => report.map_err(|halt| halt.failure)?,
+                never = self.wait_for_joined_nodes().then(|_| pending::<Infallible>()) => match never {},
+            };
             report
                 .warnings
                 .iter()
@@ -180,6 +187,14 @@ impl Recovery {
             .iter_mut()
             .for_each(|node| node.view.lock = None);
         Ok(self.store()?)
+    }
+
+    /// The readiness of the new members' nodes, for the kinds of node that can report it.
+    pub(super) async fn wait_for_joined_nodes(&self) -> Vec<Result<String, String>> {
+        let joined = self.members.iter().filter(|m| m.record.has_joined);
+        let nodes = joined.filter_map(|member| member.node.as_ref());
+        let waits = nodes.map(|node| node.manager.wait_ready(&self.context.stop));
+        join_all(waits).await.into_iter().flatten().collect()
     }
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {

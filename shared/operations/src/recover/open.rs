@@ -73,6 +73,7 @@ impl Recovery {
             snapshot: None,
             salvage: None,
             source: None,
+            replayed: None,
             programs: Programs::default(),
             plan: Plan::default(),
             context,
@@ -88,6 +89,8 @@ impl Recovery {
         for member in opened {
             let mut member = member?;
             member.files.directory = self.copies.path.join(self.members.len().to_string());
+            // A salvage searches the files of all members together.
+            member.files.is_copied = self.record.choices.salvage;
             self.members.push(member);
         }
         Ok(())

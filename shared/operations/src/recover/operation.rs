@@ -11,7 +11,7 @@ use diagnosis::model::{Observation, Refusal};
 use diagnosis::recovery::Source;
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
-use etcd_files::DbReport;
+use etcd_files::DatabaseSummary;
 use salvage::Salvage;
 
 use super::files::CopyDirectory;
@@ -29,10 +29,12 @@ pub struct Recovery {
     pub(super) members: Vec<Member>,
     pub(super) copies: CopyDirectory,
     /// The check of `--snapshot`.
-    pub(super) snapshot: Option<DbReport>,
+    pub(super) snapshot: Option<DatabaseSummary>,
     /// With `--salvage`, unless the sound files are enough. A refusal waits for those that come first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
     pub(super) source: Option<Source>,
+    /// The check of the replayed database, if that is restored on its node and not from a snapshot.
+    pub(super) replayed: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
     pub(super) plan: Plan,
@@ -172,6 +174,12 @@ impl Step<Recovery> for Stage {
             Self::Choose => "Read the files again, and check the source.".to_owned(),
             Self::Replay if recovery.salvage.is_some() => {
                 "Rebuild the database, replay the log on it, verify the result, and save it as a snapshot on this machine.".to_owned()
+            }
+            Self::Replay if recovery.restores_on_node() => {
+                format!("Replay the log on a copy of the database on the node of {first}, and verify the result.")
+            }
+            Self::Restore if recovery.restores_on_node() => {
+                "Restore it with a new cluster id and a bumped, compacted revision, and save it as a snapshot on this machine.".to_owned()
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
             Self::Restore => {

@@ -11,10 +11,11 @@ use diagnosis::recovery::{
 };
 use engine::Failure;
 use engine::refuse;
+use etcd_files::DatabaseSummary;
 
 use super::Recovery;
 use super::distributions;
-use super::files::{identity, sound};
+use super::files::sound;
 use super::member::Member;
 use super::programs::{Needs, Programs};
 use super::record::Salvaged;
@@ -166,11 +167,13 @@ impl Recovery {
     }
 
     fn foreign_database(&self) -> Option<Refusal> {
-        let is_foreign =
-            |report| identity(report).is_some_and(|identity| !self.is_of_this_cluster(identity));
-        if let Some(snapshot) = self.snapshot.as_ref().filter(|report| is_foreign(*report)) {
+        let is_foreign = |database: &DatabaseSummary| {
+            let identity = database.identity.as_ref();
+            identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
+        };
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|report| is_foreign(report)) {
             // Each restore changes the ids, so an older backup only has the addresses in common.
-            let entries = &identity(snapshot)?.members;
+            let entries = &snapshot.identity.as_ref()?.members;
             // The other members are only known from the snapshot itself.
             let mut known = self
                 .members

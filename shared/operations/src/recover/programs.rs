@@ -10,6 +10,7 @@ use cluster::machine::{CommandOutput, HELPER_INPUT};
 use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
 use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
 use engine::Failure;
+use node::{fatal_line, log_message};
 
 use super::member::Member;
 use super::record::Choices;
@@ -34,8 +35,23 @@ const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
 pub(crate) struct Programs {
     pub etcd: Program,
     pub restore: Program,
+    /// Whether the node can bump the revision and check a database by itself, so that a replayed
+    /// database need not make a round trip to this machine.
+    pub restores_alone: bool,
     /// What the replaying etcd needs in order to accept everything that the members accepted.
     pub etcd_flags: Vec<String>,
+}
+
+/// Why a program ended.
+pub(crate) fn failure(output: io::Result<CommandOutput>) -> String {
+    let text = match output {
+        Ok(output) => {
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+        }
+        Err(error) => return error.to_string(),
+    };
+    let last = text.lines().last().unwrap_or("it was killed");
+    log_message(fatal_line(text.lines()).as_deref().unwrap_or(last))
 }
 
 /// What the replay requires of the node and its etcd.
@@ -108,12 +124,14 @@ impl Program {
 
 impl Programs {
     pub async fn find(member: &Member, choices: &Choices, needs: Needs) -> Result<Self, Failure> {
+        let (restore, can_bump) = restore_tool(member, choices).await?;
         let mut programs = Self {
-            restore: restore_tool(member, choices).await?,
+            restore,
             ..Self::default()
         };
         if needs.replays {
             let (node, workspace) = member.reached()?;
+            programs.restores_alone = can_bump && workspace.can_inspect().await?;
             programs.etcd = server(member, choices, needs).await?;
             let help = programs.etcd.ask(workspace, &["--help"]).await?;
             programs.etcd_flags = replay_flags(&help, &node.view.settings);
@@ -149,7 +167,13 @@ fn can_restore_for(tool: Option<Version>, server: Option<Version>) -> bool {
     tool.map(Version::minor_pair) >= server.map(Version::minor_pair)
 }
 
-async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Failure> {
+/// Later releases of 3.4 also have the flag, but they keep the old members in the database.
+fn can_bump(help: &str, tool: Option<Version>) -> bool {
+    help.contains("--bump-revision") && tool >= Some(Version::new(3, 5, 0))
+}
+
+/// Also returns whether the tool can bump the revision.
+async fn restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
     let (node, workspace) = member.reached()?;
     for program in candidates(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
         let help = program
@@ -159,7 +183,7 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<Program, Fai
         if help.contains("--initial-cluster-token") {
             let version = version_in(&program.ask(workspace, &["version"]).await?);
             if can_restore_for(version, member.version) {
-                return Ok(program);
+                return Ok((program, can_bump(&help, version)));
             }
         }
     }
@@ -328,6 +352,15 @@ mod tests {
         assert!(can_restore_for(tool, server("etcd Version: 3.4.23\n")));
         assert!(!can_restore_for(tool, server("etcd Version: 3.6.14\n")));
         assert!(!can_restore_for(None, server("etcd Version: 3.5.16\n")));
+    }
+
+    #[test]
+    fn only_a_tool_of_3_5_or_later_with_the_flag_bumps_the_revision() {
+        let help = "      --bump-revision uint\n      --data-dir string\n";
+        assert!(can_bump(help, Some(Version::new(3, 5, 10))));
+        assert!(!can_bump(help, Some(Version::new(3, 4, 27))));
+        assert!(!can_bump(help, None));
+        assert!(!can_bump("--data-dir string", Some(Version::new(3, 5, 9))));
     }
 
     #[test]

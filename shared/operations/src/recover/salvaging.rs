@@ -45,7 +45,7 @@ impl Recovery {
         let members = self.members.iter().zip(&evidence.candidates).enumerate();
         let members = members.filter(|(position, (member, candidate))| {
             evidence.may_gain_from_salvage()
-                && member.files.report.is_some()
+                && member.files.summary.is_some()
                 && candidate.history != Lineage::Different
                 && evidence.requested.is_none_or(|only| only == *position)
         });
@@ -164,7 +164,7 @@ impl Recovery {
             (end, salvage) = self.salvaging(stage).await?;
             self.upload_staged(&local).await?;
             std::fs::remove_dir_all(&local).map_err(local_error(&local))?;
-            self.replay(end, replayed).await?;
+            self.replay_to_snapshot(end, replayed).await?;
         }
         let draft = draft.to_owned();
         self.salvaging(move |watch| {

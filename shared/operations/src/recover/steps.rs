@@ -21,6 +21,7 @@ use super::member::Node;
 use super::plan::Plan;
 use super::record::RecoveredData;
 use super::restore::RESTORED;
+use crate::replace::api_server;
 use crate::steps::save_snapshot;
 
 impl Recovery {
@@ -110,6 +111,11 @@ impl Recovery {
                 let (snapshot, salvaged) = self.run_salvage(&mut evidence).await?;
                 (snapshot, salvaged.summary.revision, Some(salvaged))
             }
+            _ if self.restores_on_node() => {
+                let (replayed, revision) = self.replay_on_node(source).await?;
+                self.replayed = Some(replayed);
+                (self.snapshot_path(""), revision, None)
+            }
             _ => {
                 let (snapshot, revision) = self.materialize(source).await?;
                 (snapshot, revision, None)
@@ -180,14 +186,16 @@ impl Recovery {
 
     pub(super) async fn unlock(&mut self) -> Result<(), Failure> {
         self.check_none_was_lost()?;
-        // Each join has already waited for its own node.
-        if let Some(node) = &self.first().node {
-            let _progress = self
-                .context
-                .progress("waiting for the first member's node", None);
-            if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
-                self.context.warn(&warning);
-            }
+        let progress = self
+            .context
+            .progress("waiting for the nodes and their API servers", None);
+        let mut results = self.wait_for_joined_nodes().await;
+        if results.is_empty() {
+            results.extend(api_server::readiness(&self.context.cluster, &self.context.stop).await);
+        }
+        drop(progress);
+        for warning in results.into_iter().filter_map(Result::err) {
+            self.context.warn(&warning);
         }
         for (_, node) in self
             .nodes()
@@ -322,7 +330,7 @@ impl Recovery {
             self.copies.path.join("snapshot.db.part"),
         );
         let saved = save_snapshot(&self.context, client, &from, &partial, path).await;
-        sound(&saved.map_err(Failure::into_error)?.report)
+        sound(&(&saved.map_err(Failure::into_error)?.report).into())
             .ok_or_else(|| ShownError::failed(format!("the snapshot from {from} has no revision")))
     }
 }

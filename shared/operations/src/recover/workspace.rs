@@ -177,6 +177,28 @@ impl Workspace {
         Ok(())
     }
 
+    /// Like [`upload`](Self::upload), for a file on another node. It is not stored on this machine.
+    pub async fn relay(
+        &self,
+        (source, from): (&Self, &str),
+        size: u64,
+        to: &str,
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        for offset in (0..size).step_by(PART_BYTES as usize) {
+            let length = PART_BYTES.min(size - offset);
+            let part = in_time(source.machine.read_range(from, offset, length)).await;
+            let part = part.and_then(|part| match part.len() as u64 == length {
+                true => Ok(part),
+                false => Err(io::ErrorKind::UnexpectedEof.into()),
+            });
+            let part = part.map_err(|error| source.error(&format!("read \"{from}\""), error))?;
+            self.append(to, &part).await?;
+            progress.inc(length);
+        }
+        Ok(())
+    }
+
     /// Like [`upload`](Self::upload), for a file that is already on this node.
     pub async fn copy(
         &self,

@@ -16,7 +16,7 @@ const SECONDS: u32 = 20;
 
 /// Polls `/readyz` if a kubeconfig is in use, and returns a sentence, as an error if the server is not
 /// ready. A server that did not respond before the run is asked only once.
-pub(super) async fn readiness(
+pub(crate) async fn readiness(
     cluster: &Cluster,
     stop: &StopFlag,
 ) -> Option<Result<String, String>> {

@@ -2,7 +2,7 @@
 
 //! `node`: replaces one member with a new one on the same node.
 
-mod api_server;
+pub(crate) mod api_server;
 mod join;
 mod open;
 mod operation;

@@ -48,6 +48,10 @@ impl Step<Replacement> for Verify {
                 ));
             }
         }
+        // The next member of a recovery need not wait for this node. The recovery waits for all of them.
+        if replacement.is_rejoin {
+            return Ok(());
+        }
         let _progress = replacement
             .context
             .progress("waiting for the node and its API server", None);

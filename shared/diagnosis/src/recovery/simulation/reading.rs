@@ -3,13 +3,14 @@
 //! What a recovery would read from the simulated nodes after a final failure.
 
 use etcd_files::{
-    BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, LogEntry, MemberChange, WalHistory,
+    BOOTSTRAP_TERM, ChangeKind, Ending, EntryKind, EntryPosition, LogEntry, MemberChange,
+    WalHistory,
 };
 
 use super::disk::{Action, Disk, Record};
 use super::raft::World;
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
-use crate::recovery::{Database, DatabaseFacts, Ending, LogFacts, MemberFacts, Presence, Survey};
+use crate::recovery::{Database, DatabaseFacts, LogFacts, MemberFacts, Presence, Survey};
 
 /// One configured node.
 pub struct Reading {

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a recovery needs to know about a member's files. A summary holds no values, so it can be
+//! made on the node and sent to the workstation in place of the files.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::files::inspect_member;
+use crate::{
+    DbError, DbReport, EntryPosition, FileFaultKind, FilesReport, Identity, SegmentReport,
+    Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay, WalReport, WalScan, check_wal,
+};
+
+/// The check of a member's database, log and raft snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberSummary {
+    /// Whether no file is damaged and the files agree with each other.
+    pub is_sound: bool,
+    pub database: Option<DatabaseSummary>,
+    pub log: Option<LogSummary>,
+    /// The faults outside the database that affect the member's next start, as sentences.
+    pub problems: Vec<String>,
+}
+
+/// The check of a database or a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseSummary {
+    /// Whether no page is damaged and the checksum, if there is one, matches.
+    pub is_sound: bool,
+    pub has_checksum: bool,
+    pub file_bytes: u64,
+    /// The size without the space that bbolt has preallocated.
+    pub used_bytes: u64,
+    pub identity: Option<Identity>,
+    pub revision: Option<i64>,
+    /// The revision of the last record, which a compaction can leave below `revision`.
+    pub last_record: Option<i64>,
+    /// The hash of all keys and values, as `etcdutl snapshot status` prints it.
+    pub hash: Option<u32>,
+    pub fault_kinds: Vec<String>,
+}
+
+/// The check of a write-ahead log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogSummary {
+    pub identity: Option<WalIdentity>,
+    pub segments: Vec<SegmentReport>,
+    pub last_snapshot: Option<EntryPosition>,
+    pub ending: Ending,
+    pub history: WalHistory,
+    pub replay: Option<WalReplay>,
+}
+
+/// How a log ends, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Ending {
+    Clean,
+    /// With an incomplete write, which is normal after a crash.
+    Torn,
+    /// Earlier than it once did.
+    Cut,
+    /// At a damaged record, so that etcd cannot read it.
+    Damaged,
+}
+
+impl MemberSummary {
+    /// Checks the files in a member's `snap` and `wal` directories.
+    ///
+    /// # Errors
+    /// A directory or the database cannot be opened, or the log is rewritten during the check.
+    pub fn read(snap_dir: &Path, wal_dir: &Path) -> Result<Self, DbError> {
+        let report = inspect_member(snap_dir, wal_dir)?;
+        let log = |wal| LogSummary::read(wal_dir, wal, &report);
+        let log_faults = report.wal.iter().flat_map(|wal| &wal.faults);
+        let problems = (log_faults.chain(&report.faults))
+            .filter(|fault| !fault.is_before_start && fault.severity > Severity::Note);
+        Ok(Self {
+            is_sound: report.verdict <= Verdict::Warning,
+            database: report.database.as_ref().map(DatabaseSummary::from),
+            log: report.wal.as_ref().map(log).transpose()?,
+            problems: problems.map(|fault| fault.words.clone()).collect(),
+        })
+    }
+}
+
+impl From<&DbReport> for DatabaseSummary {
+    fn from(report: &DbReport) -> Self {
+        let state = report.state.as_ref();
+        let content = state.and_then(|state| state.content.as_ref());
+        Self {
+            is_sound: report.verdict <= Verdict::Warning
+                && content.is_some()
+                && report.trailer.as_ref().is_none_or(Trailer::matches),
+            has_checksum: report.trailer.is_some(),
+            file_bytes: report.file_bytes,
+            used_bytes: state.map_or(0, |state| state.sizes.db_bytes),
+            identity: state.map(|state| state.identity.clone()),
+            revision: content.map(|content| content.current_revision),
+            last_record: content.and_then(|content| content.last_revision),
+            hash: state.and_then(|state| state.snapshot_status_hash),
+            fault_kinds: report.fault_counts.keys().cloned().collect(),
+        }
+    }
+}
+
+impl LogSummary {
+    fn read(directory: &Path, wal: &WalReport, files: &FilesReport) -> Result<Self, DbError> {
+        let scan = WalScan::read(directory, wal).map_err(|error| DbError::io(directory, error))?;
+        Ok(Self {
+            identity: wal.identity,
+            segments: wal.segments.clone(),
+            last_snapshot: wal.last_snapshot,
+            ending: Ending::of(wal, files),
+            replay: WalReplay::of(&scan, wal, &files.raft_snapshots),
+            history: scan.history,
+        })
+    }
+}
+
+impl Ending {
+    fn of(wal: &WalReport, files: &FilesReport) -> Self {
+        if wal.is_damaged_from_start() {
+            return Self::Damaged;
+        }
+        let mut others = files.faults.iter().map(|fault| &fault.kind);
+        if others.any(|kind| matches!(kind, FileFaultKind::DatabaseAheadOfWal { .. })) {
+            return Self::Cut;
+        }
+        let faults = wal.faults.iter().filter(|fault| !fault.is_before_start);
+        let endings = faults.map(|fault| match fault.kind {
+            FileFaultKind::TornTail | FileFaultKind::BytesBehindEnd => Self::Torn,
+            _ => Self::Cut,
+        });
+        endings.max().unwrap_or(Self::Clean)
+    }
+
+    /// Whether the log has every entry that etcd finished writing.
+    pub fn is_whole(self) -> bool {
+        matches!(self, Self::Clean | Self::Torn)
+    }
+}
+
+/// The history of the log in `directory`, or `None` if that log has any fault.
+///
+/// # Errors
+/// The log cannot be read, or is rewritten during the check.
+pub fn sound_history(directory: &Path) -> Result<Option<WalHistory>, DbError> {
+    let read = || {
+        let report = check_wal(directory, None, &|_| {})?;
+        let scan = WalScan::read(directory, &report)?;
+        Ok((report.verdict == Verdict::Sound).then_some(scan.history))
+    };
+    read().map_err(|error: std::io::Error| DbError::io(directory, error))
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Builds `program/` as a static binary for every Linux architecture whose standard library is
+//! installed, and compresses it for the crate to embed.
+#![allow(clippy::print_stdout)]
+
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+#[allow(dead_code)]
+#[path = "../helper/build.rs"]
+mod helper;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    for path in [
+        "program",
+        "../etcd-files/src",
+        "../../Cargo.lock",
+        "../../Cargo.toml",
+    ] {
+        println!("cargo::rerun-if-changed={path}");
+    }
+    helper::watch_installed_targets();
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    // The build takes a minute, so clippy, the tests and the release share it. OUT_DIR is
+    // TARGET/PROFILE/build/PACKAGE/out.
+    let target_dir = out.ancestors().nth(4).unwrap_or(&out).join("inspector");
+    let mut embedded = String::from("&[\n");
+    for (architecture, triples) in helper::TARGETS {
+        // The musl target comes last. Its binary is smaller and needs no C toolchain.
+        let Some(triple) = triples.iter().rfind(|triple| helper::is_installed(triple)) else {
+            continue;
+        };
+        let binary = match build(triple, &target_dir) {
+            Ok(binary) => binary,
+            Err(error) if triple.ends_with("-musl") => return Err(error),
+            Err(error) => {
+                println!("{error}");
+                println!(
+                    "cargo::warning=the inspector cannot be built for {triple}, so `recover` will copy the \
+                     files of such nodes. Run `rustup target add {architecture}-unknown-linux-musl` and build again"
+                );
+                continue;
+            }
+        };
+        let path = out.join(format!("etcd-inspector-{architecture}.gz"));
+        let mut encoder = GzEncoder::new(fs::File::create(&path)?, Compression::best());
+        io::copy(&mut fs::File::open(binary)?, &mut encoder)?;
+        encoder.finish()?;
+        writeln!(
+            embedded,
+            "    ({architecture:?}, include_bytes!({path:?})),"
+        )?;
+    }
+    embedded.push(']');
+    Ok(fs::write(out.join("embedded.rs"), embedded)?)
+}
+
+fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, Box<dyn Error>> {
+    let outer = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    // A release is only reproducible without the paths of the machine that built it.
+    let mut flags: Vec<_> = (outer.split('\u{1f}'))
+        .filter(|flag| flag.starts_with("--remap-path-prefix="))
+        .collect();
+    flags.extend([
+        "-Crelocation-model=static",
+        "-Ctarget-feature=+crt-static",
+        "-Cforce-unwind-tables=no",
+    ]);
+    if triple.ends_with("-musl") {
+        flags.extend(helper::WITH_LLD);
+    }
+    let manifest = Path::new("program/Cargo.toml");
+    let directory = helper::build_release(helper::cargo(), manifest, triple, &flags, target_dir)
+        .map_err(|error| format!("cannot build the inspector for {triple}:\n{error}"))?;
+    Ok(directory.join("etcd-inspector"))
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The static binary that checks etcd's files on a node, so that they need not be copied from it.
+//! `program/` holds its source and describes its commands.
+
+use std::io::Read as _;
+
+use flate2::read::GzDecoder;
+
+const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
+
+/// The number of bytes of an ELF header that [`binary_like`] needs.
+pub const HEADER_BYTES: u64 = 20;
+
+/// The inspector for the architecture of the program that starts with `header`, if this build has one.
+pub fn binary_like(header: &[u8]) -> Option<Vec<u8>> {
+    // The field `e_machine`.
+    let architecture = match header.get(18..20)? {
+        [62, 0] => "x86_64",
+        [183, 0] => "aarch64",
+        _ => return None,
+    };
+    let (_, compressed) = EMBEDDED.iter().find(|(name, _)| *name == architecture)?;
+    let mut binary = Vec::new();
+    GzDecoder::new(*compressed).read_to_end(&mut binary).ok()?;
+    Some(binary)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_architecture_has_an_inspector() {
+        let mut header = [0; HEADER_BYTES as usize];
+        let mut own = std::fs::File::open("/proc/self/exe").unwrap();
+        own.read_exact(&mut header).unwrap();
+        assert_eq!(binary_like(&header).unwrap()[18..20], header[18..]);
+
+        assert_eq!(binary_like(&header[..19]), None);
+        let s390x = [&header[..18], &[0, 22]].concat();
+        assert_eq!(binary_like(&s390x), None);
+    }
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs the inspector, which checks files on their node. It runs from memory and changes nothing.
+
+use base::error::ShownError;
+use cluster::machine::HELPER_INPUT;
+use etcd_files::{DatabaseSummary, MemberSummary, WalHistory};
+use serde::de::DeserializeOwned;
+
+use super::files::Listing;
+use super::workspace::{Workspace, in_time};
+
+/// The outer error means that the connection is lost. The inner one says why the inspector gave no
+/// result, in which case the caller can still copy the files.
+pub(crate) type Inspected<T> = Result<Result<T, String>, ShownError>;
+
+impl Workspace {
+    pub(crate) async fn can_inspect(&self) -> Result<bool, ShownError> {
+        Ok(self.inspect::<()>(&["probe"]).await?.is_ok())
+    }
+
+    pub(crate) async fn inspect_member(&self, listing: &Listing) -> Inspected<MemberSummary> {
+        let (snap, wal) = (format!("{}/snap", self.places.member()), self.places.wal());
+        let mut arguments = vec!["member", &snap, &wal];
+        arguments.extend(listing.values().map(|(path, _)| path.as_str()));
+        self.inspect(&arguments).await
+    }
+
+    pub(crate) async fn inspect_log(&self) -> Inspected<Option<WalHistory>> {
+        self.inspect(&["log", &self.places.wal()]).await
+    }
+
+    /// Fails unless the database at `path` is sound.
+    pub(crate) async fn sound_database(&self, path: &str) -> Result<DatabaseSummary, ShownError> {
+        let action = format!("use the database \"{path}\"");
+        match self.inspect::<DatabaseSummary>(&["database", path]).await? {
+            Ok(summary) if summary.is_sound => Ok(summary),
+            Ok(summary) => Err(self.error(
+                &action,
+                format!("it failed its check ({})", summary.fault_kinds.join(", ")),
+            )),
+            Err(reason) => Err(self.error(&action, reason)),
+        }
+    }
+
+    async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Inspected<T> {
+        let result = self.run_inspector(arguments).await;
+        let connection = self.machine.check_connection();
+        connection.map_err(|error| self.error("check the files", error))?;
+        Ok(result.and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string())))
+    }
+
+    async fn run_inspector(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
+        let header = (self.machine).read_range("/proc/self/exe", 0, inspector::HEADER_BYTES);
+        let header = in_time(header).await.unwrap_or_default();
+        let binary = inspector::binary_like(&header)
+            .ok_or("this build has no inspector for the node's architecture")?;
+        let command = [&["exec", HELPER_INPUT], arguments].concat();
+        let output = in_time(self.machine.run_helper(&command, &binary)).await;
+        let output = output.map_err(|error| error.to_string())?;
+        match String::from_utf8_lossy(&output.stderr).lines().last() {
+            _ if output.code == Some(0) => Ok(output.stdout),
+            Some(line) => Err(line.to_owned()),
+            None => Err("the inspector could not run, or was killed".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Replays the source's log on a copy of its database, in the first member's scratch directory.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
+use cluster::machine::{Machine, Socket};
+use diagnosis::model::ProbeErrorKind;
+use diagnosis::recovery::{BaseData, Database, Source};
+use etcd_files::{ChangeKind, DatabaseSummary};
+use salvage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
+
+use super::Recovery;
+use super::programs::failure;
+use super::workspace::{Workspace, in_time};
+
+const CHECKSUM_BYTES: u64 = 32;
+
+impl Recovery {
+    /// Whether etcd meets the addition of a learner when it replays `source`.
+    pub(crate) fn replays_a_learner(&self, source: Source, base: Database) -> bool {
+        let adds_learner = |member: usize| {
+            let log = self.members[member].files.log()?;
+            let start = log.replay.as_ref()?.start_for(base.applied_index)?;
+            let mut changes = log.history.member_changes().iter();
+            changes.find(|c| c.kind == ChangeKind::AddLearner && c.position.index > start.index)
+        };
+        source.log.and_then(adds_learner).is_some()
+    }
+
+    /// Replays the source and leaves the result in the scratch directory. Returns its check and revision.
+    pub(super) async fn replay_on_node(
+        &self,
+        source: Source,
+    ) -> Result<(DatabaseSummary, i64), ShownError> {
+        let (_, workspace) = self.first().reached()?;
+        let commit = async |client: EtcdClient| {
+            let revision = client.status().await?.header.revision;
+            // etcd commits its database before it sends the first part of a snapshot.
+            client.snapshot().await?.next().await?;
+            Ok(revision)
+        };
+        let applied = self.replay(self.stage(source).await?, commit).await?;
+        self.wait_for_exit(workspace).await?;
+        let _progress = self.context.progress("checking the database", None);
+        let path = workspace.scratch_path(STAGED_DATABASE);
+        let summary = workspace.sound_database(&path).await?;
+        match summary.revision.unwrap_or(0) {
+            stored if stored >= applied => Ok((summary, applied)),
+            stored => Err(workspace.error(
+                "replay the log",
+                format!("etcd reached revision {applied}, but its database ends at {stored}"),
+            )),
+        }
+    }
+
+    /// Replays the staged log up to entry `end`, and saves etcd's snapshot. Returns the revision.
+    pub(super) async fn replay_to_snapshot(
+        &self,
+        end: u64,
+        path: &Path,
+    ) -> Result<i64, ShownError> {
+        let save = async |client| Ok(self.save_snapshot(&client, path).await?.revision);
+        self.replay(end, save).await
+    }
+
+    /// Assembles a data directory in which the whole log is committed. Returns its last index.
+    pub(super) async fn stage(&self, source: Source) -> Result<u64, ShownError> {
+        let workspace = self.empty_scratch().await?;
+        let applied_index = self.evidence()?.base(source).applied_index;
+        let parts = || {
+            let owner = source.log?;
+            let log = self.members[owner].files.log()?;
+            let replay = log.replay.as_ref()?;
+            let start = replay.start_for(applied_index)?;
+            let segments = log.segments.get(start.first_segment..)?;
+            Some((owner, replay, start, segments, segments.last()?))
+        };
+        let (log, replay, start, segments, last) =
+            parts().ok_or_else(|| ShownError::failed("the log does not continue the database"))?;
+        let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
+        for directory in ["", "snap", "wal"] {
+            workspace.helper(&["mkdir", &staged(directory)]).await?;
+        }
+        let segments = segments
+            .iter()
+            .map(|segment| (log, format!("wal/{}", segment.name), segment.used_bytes));
+        let mut wanted: Vec<_> = segments.collect();
+        wanted.extend(
+            start
+                .raft_snapshot
+                .iter()
+                .map(|name| (log, format!("snap/{name}"), u64::MAX)),
+        );
+        let progress = self
+            .context
+            .progress("copying the log and the database", Some(0));
+        match (
+            source.base,
+            self.snapshot_file().as_ref().zip(self.snapshot.as_ref()),
+        ) {
+            (BaseData::Member(member), _) => {
+                wanted.insert(0, (member, "snap/db".to_owned(), u64::MAX))
+            }
+            (BaseData::Snapshot, Some((path, report))) => {
+                let size = report.file_bytes - CHECKSUM_BYTES;
+                progress.inc_length(size);
+                workspace
+                    .upload(path, size, &staged("snap/db"), &progress)
+                    .await?;
+            }
+            _ => {}
+        }
+        for (owner, name, limit) in wanted {
+            let files = &self.members[owner].files;
+            let (original, metadata) = files
+                .listing
+                .get(&name)
+                .ok_or_else(|| ShownError::failed(format!("{name} has disappeared")))?;
+            let size = metadata.size_bytes.min(limit);
+            progress.inc_length(size);
+            if owner == self.record.first {
+                workspace
+                    .copy(original, size, &staged(&name), &progress)
+                    .await?;
+            } else if let Some(source) = &self.members[owner].workspace
+                && !files.is_copied
+            {
+                workspace
+                    .relay((source, original), size, &staged(&name), &progress)
+                    .await?;
+            } else {
+                workspace
+                    .upload(
+                        &files.directory.join(&name),
+                        size,
+                        &staged(&name),
+                        &progress,
+                    )
+                    .await?;
+            }
+        }
+        workspace
+            .append(
+                &staged(&format!("wal/{}", last.name)),
+                &replay.commit_record,
+            )
+            .await?;
+        Ok(replay.end.index)
+    }
+
+    /// Runs etcd alone on the staged copy, and kills it after `then` has used it.
+    async fn replay(
+        &self,
+        end: u64,
+        then: impl AsyncFnOnce(EtcdClient) -> Result<i64, ShownError>,
+    ) -> Result<i64, ShownError> {
+        let (_, workspace) = self.first().reached()?;
+        let data_dir = format!("--data-dir={}", workspace.scratch);
+        let flags = self.programs.etcd_flags.iter().map(String::as_str);
+        let arguments: Vec<_> =
+            (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
+        let work = async { then(self.replayed_client(workspace, end).await?).await };
+        tokio::select! {
+            output = self.programs.etcd.run(workspace, &workspace.scratch, &arguments) => {
+                Err(workspace.error("replay the log", failure(output)))
+            }
+            result = work => result,
+        }
+    }
+
+    /// Waits until the replaying etcd has applied entry `end`.
+    async fn replayed_client(
+        &self,
+        workspace: &Workspace,
+        end: u64,
+    ) -> Result<EtcdClient, ShownError> {
+        let socket = UnixSocket::of_replay(workspace);
+        let timeout = Duration::from_secs(30);
+        // The socket has no TLS. This setting only avoids loading the system's certificates.
+        let unused = net::TlsMaterial {
+            insecure: true,
+            ..Default::default()
+        };
+        let tls = Arc::new(net::client_config(&unused)?);
+        let dialer = Dialer::new(tls, timeout).over(Arc::new(socket));
+        let endpoint = Endpoint::parse("http://replay:2379", false)?;
+        let mut client = self
+            .wait_for("replaying the log", async || {
+                let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
+                // etcd answers nothing, not even with a denial, until it has replayed the log.
+                match client.read(false).await {
+                    Err(error) if error.class() != ProbeErrorKind::Auth => Err(error.into()),
+                    _ => Ok(client),
+                }
+            })
+            .await?;
+        if let Some(login) = &self.context.cluster.settings().login {
+            client.authenticate(&login.name, &login.password).await?;
+        }
+        match client.status().await?.raft_applied_index {
+            applied if applied > end => Ok(client),
+            applied => Err(workspace.error(
+                "replay the log",
+                format!("etcd applied {applied} of {end} entries"),
+            )),
+        }
+    }
+
+    /// The kernel closes the socket when the last thread of the process has ended.
+    async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
+        let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
+        self.wait_for("waiting for the replay to exit", async || {
+            match in_time(machine.connect(Socket::Unix(&path))).await {
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
+                Err(error) => Err(workspace.error("check the replay's socket", error)),
+                Ok(_) => Err(ShownError::failed("its etcd is still running")),
+            }
+        })
+        .await
+    }
+}
+
+struct UnixSocket(Arc<dyn Machine>, String);
+
+impl UnixSocket {
+    fn of_replay(workspace: &Workspace) -> Self {
+        let directory = match workspace.is_container {
+            true => "",
+            false => &workspace.scratch,
+        };
+        let path = format!("{directory}/{REPLAY_SOCKET}");
+        Self(Arc::clone(&workspace.machine), path)
+    }
+}
+
+#[async_trait]
+impl StreamFactory for UnixSocket {
+    async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let stream = self.0.connect(Socket::Unix(&self.1)).await;
+        stream.map_err(|error| EtcdError::from_io(&self.1, &error))
+    }
+}
