@@ -5,9 +5,9 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use lab::{LabSpec, Leash, PATIENCE, Run, until};
+use lab::{LabSpec, Leash, Output, PATIENCE, Run, until};
 
-use crate::operator::{NO_LOSS, etcdutl, step};
+use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
 use crate::outage::{Keys, Outage, missing};
 
 const ALL: &[usize] = &[0, 1, 2];
@@ -90,10 +90,16 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
             .ok_or(remedy)
     })
     .unwrap();
-    let report = outage
-        .user
-        .expect(&["recover", "--yes", "-ojson"], 0, "recover-report")
-        .json();
+    files_are_copied_only_if_their_node_cannot_check_them(&outage);
+    let report = outage.user.recover(&[]);
+    let snapshot = report["snapshot"].as_str().unwrap();
+    let mut restore = Command::new(etcdutl().strip_prefix("--etcdutl=").unwrap());
+    // The restore verifies the checksum that the plugin has appended.
+    restore.args(["snapshot", "restore", snapshot, "--data-dir"]);
+    let restored = restore
+        .arg(outage.user.home.path().join("restored"))
+        .output();
+    assert!(restored.as_ref().unwrap().status.success(), "{restored:?}");
     assert_eq!(report["loss"]["kind"], "none");
     outage.assert_recovered(ALL, &keys);
     outage.lab.assert_consistent();
@@ -103,6 +109,36 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
         .etcdctl(&["get", "x", &format!("--rev={}", report["revision"])])
         .unwrap();
     assert!(read.stderr.contains("compacted"), "{}", read.stderr);
+}
+
+fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
+    const COPIED: &str = "copied to this machine";
+    // With this limit, a copy of a database or a log would kill the plugin.
+    let mut limited = outage.user.program("sh");
+    limited.args(["-c", r#"ulimit -f 64 && exec "$@""#, "sh", REPLACE]);
+    let plan = Output::of(
+        limited
+            .args(["recover", "--dry-run", "--dial-timeout=5s"])
+            .args(&outage.user.access),
+    );
+    assert!(
+        plan.stdout.contains(NO_LOSS) && !plan.stderr.contains(COPIED),
+        "{plan:?}"
+    );
+
+    // A recovery does not use a file with such a name, so it must not rely on a check that does.
+    let snap = outage.lab.node(2).data_dir().join("member/snap");
+    let files = fs::read_dir(&snap)
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    let newest = files
+        .filter(|path| path.extension().is_some_and(|it| it == "snap"))
+        .max();
+    let stray = snap.join("my copy.snap");
+    fs::copy(newest.unwrap(), &stray).unwrap();
+    let plan = outage.user.expect(&["recover", "--dry-run"], 4, COPIED);
+    assert!(plan.stdout.contains(NO_LOSS), "{plan:?}");
+    fs::remove_file(stray).unwrap();
 }
 
 fn with_raft_snapshots(release: &str) -> LabSpec {

@@ -16,4 +16,5 @@ mod names;
 mod properties;
 mod restored;
 mod salvaged;
+mod summary;
 mod writer;

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The summaries that a node sends to the workstation in place of a member's files.
+
+use std::fs;
+
+use etcd_files::{Ending, MemberSummary};
+
+use crate::member::Member;
+
+/// The summary as the workstation receives it.
+fn received(member: &Member) -> MemberSummary {
+    let directory = member.path().join("member");
+    let made = MemberSummary::read(&directory.join("snap"), &directory.join("wal")).unwrap();
+    let received = serde_json::from_slice(&serde_json::to_vec(&made).unwrap()).unwrap();
+    assert_eq!(made, received);
+    received
+}
+
+#[test]
+fn a_summary_has_what_a_replay_needs() {
+    let mut member = Member::new(18);
+    member.segment(0, (1, 10), None);
+    member.segment(1, (11, 20), Some(15));
+    member.raft_snapshot(15);
+    let summary = received(&member);
+    assert!(summary.is_sound, "{:?}", summary.problems);
+    let (database, log) = (summary.database.unwrap(), summary.log.unwrap());
+    assert_eq!(
+        (database.revision, database.last_record),
+        (Some(2), Some(2))
+    );
+    assert_eq!((log.ending, log.history.end().index), (Ending::Clean, 20));
+    assert_eq!(log.replay.unwrap().start_for(18).unwrap().index, 15);
+}
+
+#[test]
+fn either_directory_may_be_missing() {
+    let mut member = Member::new(18);
+    let summary = received(&member);
+    assert!(!summary.is_sound && summary.log.is_none());
+    assert!(summary.database.unwrap().is_sound);
+
+    member.segment(0, (1, 20), None);
+    fs::remove_dir_all(member.snap("")).unwrap();
+    let summary = received(&member);
+    assert_eq!(summary.database, None);
+    assert!(summary.log.unwrap().replay.unwrap().has_full_history);
+}
+
+#[test]
+fn a_log_that_ends_before_its_database_is_cut() {
+    let mut member = Member::new(25);
+    member.segment(0, (1, 20), None);
+    let summary = received(&member);
+    assert_eq!(summary.log.unwrap().ending, Ending::Cut);
+    assert_eq!(summary.problems.len(), 1);
+}
+
+#[test]
+fn a_damaged_log_is_not_replayed() {
+    let mut member = Member::new(3);
+    let (path, starts) = member.segment(0, (1, 20), None);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[starts[10] + 40] ^= 1;
+    fs::write(path, bytes).unwrap();
+    let log = received(&member).log.unwrap();
+    assert_eq!((log.ending, log.replay), (Ending::Damaged, None));
+}
