@@ -9,8 +9,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
+use lzma_rust2::{LzmaOptions, LzmaWriter};
 
 #[allow(dead_code)]
 #[path = "../helper/build.rs"]
@@ -48,10 +47,11 @@ fn main() -> Result<(), Box<dyn Error>> {
                 continue;
             }
         };
-        let path = out.join(format!("etcd-inspector-{architecture}.gz"));
-        let mut encoder = GzEncoder::new(fs::File::create(&path)?, Compression::best());
+        let path = out.join(format!("etcd-inspector-{architecture}.lzma"));
+        let file = io::BufWriter::new(fs::File::create(&path)?);
+        let mut encoder = LzmaWriter::new_use_header(file, &LzmaOptions::with_preset(6), None)?;
         io::copy(&mut fs::File::open(binary)?, &mut encoder)?;
-        encoder.finish()?;
+        encoder.finish()?.into_inner()?;
         writeln!(
             embedded,
             "    ({architecture:?}, include_bytes!({path:?})),"

@@ -5,7 +5,7 @@
 
 use std::io::Read as _;
 
-use flate2::read::GzDecoder;
+use lzma_rust2::LzmaReader;
 
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
@@ -22,7 +22,8 @@ pub fn binary_like(header: &[u8]) -> Option<Vec<u8>> {
     };
     let (_, compressed) = EMBEDDED.iter().find(|(name, _)| *name == architecture)?;
     let mut binary = Vec::new();
-    GzDecoder::new(*compressed).read_to_end(&mut binary).ok()?;
+    let mut reader = LzmaReader::new_mem_limit(*compressed, u32::MAX, None).ok()?;
+    reader.read_to_end(&mut binary).ok()?;
     Some(binary)
 }
 
