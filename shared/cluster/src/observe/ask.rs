@@ -9,6 +9,7 @@ use diagnosis::model::{
 };
 use jiff::Timestamp;
 use rustls::client::danger::ServerCertVerifier;
+use tokio::sync::oneshot;
 
 use super::health_page;
 use super::patient_read::{PATIENCE, first_answer};
@@ -19,6 +20,9 @@ use crate::etcd::{
     Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust,
     parse_metrics,
 };
+
+/// How long `/readyz` waits for an idle connection before it opens its own.
+const QUICK_PAGES: Duration = Duration::from_millis(50);
 
 /// Everything that one endpoint answered.
 #[derive(Clone)]
@@ -201,8 +205,9 @@ impl Asker {
 
     /// Reads `/metrics`, `/health` and `/readyz`.
     pub(super) async fn http(&self, endpoint: &Endpoint) -> HttpAnswers {
+        let (offer, idle) = oneshot::channel();
         let (pages, readyz) =
-            tokio::join!(self.pages(endpoint), self.page(endpoint, "/readyz?verbose"));
+            tokio::join!(self.pages(endpoint, offer), self.readyz(endpoint, idle));
         let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
@@ -275,8 +280,8 @@ impl Asker {
     }
 
     /// TLS, /metrics and /health over one connection: a handshake costs both sides more than all
-    /// that is asked over it.
-    async fn pages(&self, endpoint: &Endpoint) -> Pages {
+    /// that is asked over it. If all went well, the connection is then sent to `offer`.
+    async fn pages(&self, endpoint: &Endpoint, offer: oneshot::Sender<HttpConnection>) -> Pages {
         let began = Instant::now();
         let (client_tls, stream) = if endpoint.tls {
             let trust = if self.trusts_anyone {
@@ -307,11 +312,31 @@ impl Asker {
             (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
             (_, Err(_)) => self.page(endpoint, "/health").await,
         };
+        let idle = connection.ok().filter(|_| first.is_ok() && health.is_ok());
+        drop(idle.map(|connection| offer.send(connection)));
         Pages {
             client_tls,
             metrics: self.metrics(first, endpoint).await,
             health,
         }
+    }
+
+    /// Reuses the connection of the other pages if they are quick. Without a quorum, both `/health`
+    /// and `/readyz` take all of their time, so they must not wait for each other.
+    async fn readyz(
+        &self,
+        endpoint: &Endpoint,
+        idle: oneshot::Receiver<HttpConnection>,
+    ) -> Result<(HttpPage, Duration), EtcdError> {
+        const PATH: &str = "/readyz?verbose";
+        if let Ok(Ok(mut connection)) = tokio::time::timeout(QUICK_PAGES, idle).await {
+            match self.get(&mut connection, PATH).await {
+                // A proxy may close the connection after a response.
+                Err(EtcdError::Broken { .. }) => {}
+                result => return result,
+            }
+        }
+        self.page(endpoint, PATH).await
     }
 
     async fn page(

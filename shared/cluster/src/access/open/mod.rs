@@ -8,6 +8,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use base::human::human_time;
 use diagnosis::model::{AccessReport, ProcessObservation, Via};
+use futures_util::future::LocalBoxFuture;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
@@ -53,7 +54,12 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
 }
 
 /// Finds the ways into etcd: the first that applies, or the one forced by `--via`.
-pub async fn open(settings: Settings) -> Result<Access, ShownError> {
+pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownError>> {
+    // Each crate that awaits an unboxed future gets its own copy of the code, which is large.
+    Box::pin(find_way(settings))
+}
+
+async fn find_way(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
     let selection = kubernetes::selection(&settings);
     let (context, unusable) = match current_context(&selection) {
@@ -71,18 +77,26 @@ pub async fn open(settings: Settings) -> Result<Access, ShownError> {
         _ => Search::Services,
     };
     let tls = settings.tls()?;
-    let local = machines::LocalEtcd::find(&settings, search, &tls).await;
-    // A user who cannot read the node's keys goes on to the API server, if there is one.
-    let unreadable = local.as_ref().filter(|_| kubeconfig);
-    let unreadable = unreadable.and_then(|local| local.tls.clone().err());
-    let via = choose(&Circumstances {
+    let given = Circumstances {
         forced: settings.via,
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
         ssh: settings.ssh_origin,
         kube_flags: settings.kube_given,
         kubeconfig,
+        local_files: false,
+    };
+    let local = match choose(&given) {
+        // These take precedence over a local etcd and do not use its certificates.
+        Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
+        _ => machines::LocalEtcd::find(&settings, search, &tls).await,
+    };
+    // A user who cannot read the node's keys goes on to the API server, if there is one.
+    let unreadable = local.as_ref().filter(|_| kubeconfig);
+    let unreadable = unreadable.and_then(|local| local.tls.clone().err());
+    let via = choose(&Circumstances {
         local_files: local.is_some() && unreadable.is_none(),
+        ..given
     });
     let patterns = settings.names_nodes_engines();
     let needs_kubernetes = |via: Via| match via {
