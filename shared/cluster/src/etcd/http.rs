@@ -101,7 +101,9 @@ impl HttpConnection {
             .to_bytes();
         Ok(HttpPage {
             status,
-            body: String::from_utf8_lossy(&body).into_owned(),
+            // The strict check is several times faster than the lossy conversion.
+            body: String::from_utf8(body.into())
+                .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
             date,
             received,
             took,
