@@ -15,7 +15,7 @@ use crate::lab::{Engine, podman, sid, system, trixie};
 const CASES: u32 = 8;
 const MORE_CASES: &str = "INSPECT_RUN_CASES";
 
-/// In CI, all engines but the newest get one in this many rows of the covering array.
+/// In CI, an engine gets one in this many rows of the covering array.
 const SAMPLE_STEP: usize = 8;
 
 /// What single variants an engine (or its client) does not take, and why. All others must be.
@@ -182,7 +182,7 @@ fn holds_for_random_cases(engine: &Engine) {
 
 #[test]
 fn every_option_on_debian_bookworms_engine() {
-    covers(system(), singles(system().api()), 1);
+    covers(system(), sampled_singles(system()), 1);
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn options_beside_each_other_on_debian_trixies_engine() {
 
 #[test]
 fn options_beside_each_other_on_debian_sids_engine() {
-    holds_for_pairs(sid(), pairs(sid().api()));
+    holds_for_pairs(sid(), sampled_pairs(sid()));
 }
 
 #[test]

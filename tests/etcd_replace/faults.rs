@@ -6,7 +6,7 @@
 use lab::fault::Fault;
 use lab::{Image, LabSpec, Scenarios};
 
-use crate::stand::Stand;
+use crate::stand::{Output, Stand};
 use crate::{advice, aside_dir, begun_by_hand, cells, refusals, would_fail};
 
 const TARGET: usize = 1;
@@ -38,11 +38,11 @@ macro_rules! faults {
 
 faults! {
     multiref: "db-multiref", [advised_repair];
-    page_oob: "db-oob", [advised_repair];
-    page_beyond_end: "db-sigbus", [advised_repair];
+    page_oob: "db-oob", [advised_repair_of_a_database];
+    page_beyond_end: "db-sigbus", [advised_repair_of_a_database];
     page_zeroed: "db-badtype", [cells::listed_started_crash_looping];
-    meta_both: "db-open", [advised_repair];
-    db_truncated: "db-sigbus", [advised_repair];
+    meta_both: "db-open", [advised_repair_of_a_database];
+    db_truncated: "db-sigbus", [advised_repair_of_a_database];
     db_locked: "db-locked", [refusals::a_database_held_by_another_process_is_put_back_as_it_was];
     wal_record: "wal-crc", [advised_repair];
     wal_tail: "raft-tocommit", [advised_repair];
@@ -116,15 +116,33 @@ fn break_and_diagnose(stand: &Stand, fault: &str, finding: &str) {
     }
 }
 
-/// Runs the replacement that etcd-health advises, with exactly its arguments.
-fn advised_repair(stand: &Stand) {
+/// Runs the replacement that etcd-health advises, with exactly its arguments and `flag`.
+fn run_advice(stand: &Stand, flag: &str) -> Output {
     let report = stand.diagnose(&[]).json();
     let advice = lab::advised_replacement(&report);
     let advice = advice.unwrap_or_else(|| panic!("no replacement in {:#}", report["findings"]));
-    let words: Vec<&str> = advice.iter().map(String::as_str).chain(["--yes"]).collect();
-    let output = stand.plain(&words);
+    let words: Vec<&str> = advice.iter().map(String::as_str).chain([flag]).collect();
+    stand.plain(&words)
+}
+
+fn advised_repair(stand: &Stand) {
+    let output = run_advice(stand, "--yes");
     assert_eq!(output.code, Some(0), "{output:?}");
     stand.assert_whole();
+}
+
+/// Every damaged database is repaired with the same steps, so CI only plans these repairs.
+fn advised_repair_of_a_database(stand: &Stand) {
+    if is_soak() {
+        return advised_repair(stand);
+    }
+    let plan = run_advice(stand, "--dry-run");
+    assert_eq!(plan.code, Some(4), "{plan:?}");
+    assert!(plan.stdout.contains("member add"), "{plan:?}");
+}
+
+fn is_soak() -> bool {
+    std::env::var("ETCD_FAULTS").is_ok_and(|which| which == "all")
 }
 
 fn assert_healthy(stand: &Stand) {
@@ -177,10 +195,9 @@ fn etcd_3_5_16_is_repaired_with_a_voter() {
 /// CI injects the faults whose finding differs from 3.4, and `ETCD_FAULTS=all` injects every one.
 #[test]
 fn etcd_3_5_16_is_diagnosed() {
-    let all = std::env::var("ETCD_FAULTS").is_ok_and(|which| which == "all");
     let mut scenarios = Scenarios::default();
     for &(fault, finding) in FINDINGS {
-        if all || FOUND_BY_PAGE_ID.contains(&fault) {
+        if is_soak() || FOUND_BY_PAGE_ID.contains(&fault) {
             scenarios.run(fault, || break_and_diagnose(&stand_3_5(), fault, finding));
         }
     }

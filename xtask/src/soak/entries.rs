@@ -220,6 +220,36 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_FAULTS", "all")],
     },
     Entry {
+        name: "replace-starts",
+        what: "a replacement from every state of the member list and the process, and after every kind of database damage",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_replace",
+            "--",
+            "cells::",
+            "faults::page_",
+            "faults::meta_both",
+            "faults::db_truncated",
+        ],
+        env: &[("ETCD_FAULTS", "all")],
+    },
+    Entry {
+        name: "db-3.5.1",
+        what: "the check of sound and damaged databases of etcd 3.5.1",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "db_real",
+            "_3_5_1_",
+        ],
+        env: &[],
+    },
+    Entry {
         name: "replace-pairs",
         what: "every pair of etcd's version, number of members, role of the target and way to the engine",
         cargo: &[
