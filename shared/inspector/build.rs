@@ -31,22 +31,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     let target_dir = out.ancestors().nth(4).unwrap_or(&out).join("inspector");
     let mut embedded = String::from("&[\n");
     for (architecture, triples) in helper::TARGETS {
-        // The musl target comes last. Its binary is smaller and needs no C toolchain.
-        let Some(triple) = triples.iter().rfind(|triple| helper::is_installed(triple)) else {
-            continue;
-        };
-        let binary = match build(triple, &target_dir) {
-            Ok(binary) => binary,
-            Err(error) if triple.ends_with("-musl") => return Err(error),
-            Err(error) => {
+        // The musl target is listed last. Its binary is smaller and needs no C toolchain.
+        let mut installed = triples.iter().rev().filter(|it| helper::is_installed(it));
+        let built = installed.find_map(|triple| {
+            let warn = |error: &String| {
                 println!("{error}");
                 println!(
-                    "cargo::warning=the inspector cannot be built for {triple}, so `recover` will copy the \
-                     files of such nodes. Run `rustup target add {architecture}-unknown-linux-musl` and build again"
+                    "cargo::warning=the inspector cannot be built for {triple}. Without one for \
+                     {architecture}, `recover` copies the files of such nodes. `cargo build -vv` shows the cause"
                 );
-                continue;
-            }
-        };
+            };
+            build(triple, &target_dir).inspect_err(warn).ok()
+        });
+        let Some(binary) = built else { continue };
         let path = out.join(format!("etcd-inspector-{architecture}.lzma"));
         let file = io::BufWriter::new(fs::File::create(&path)?);
         let mut encoder = LzmaWriter::new_use_header(file, &LzmaOptions::with_preset(6), None)?;
@@ -61,7 +58,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(fs::write(out.join("embedded.rs"), embedded)?)
 }
 
-fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, Box<dyn Error>> {
+fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, String> {
     let outer = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     // A release is only reproducible without the paths of the machine that built it.
     let mut flags: Vec<_> = (outer.split('\u{1f}'))
@@ -76,7 +73,6 @@ fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, Box<dyn Error>> {
         flags.extend(helper::WITH_LLD);
     }
     let manifest = Path::new("program/Cargo.toml");
-    let directory = helper::build_release(helper::cargo(), manifest, triple, &flags, target_dir)
-        .map_err(|error| format!("cannot build the inspector for {triple}:\n{error}"))?;
+    let directory = helper::build_release(helper::cargo(), manifest, triple, &flags, target_dir)?;
     Ok(directory.join("etcd-inspector"))
 }
