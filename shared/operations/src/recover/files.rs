@@ -248,11 +248,17 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
 
 /// The history in a member's log. `None` if the log is not sound.
 pub(crate) async fn read_history(
+    context: &Context,
     workspace: &Workspace,
     copies: &CopyDirectory,
 ) -> Result<Option<WalHistory>, ShownError> {
-    if let Ok(history) = workspace.inspect_log().await? {
-        return Ok(history);
+    match workspace.inspect_log().await? {
+        Ok(history) => return Ok(history),
+        // The log holds Secrets, so the user should know that it leaves its node.
+        Err(reason) => context.note(&format!(
+            "The write-ahead log on {} is copied to this machine, because it could not be checked there: {reason}.",
+            workspace.machine.name()
+        )),
     }
     let directory = copies.path.join("log");
     let _ = fs::remove_dir_all(&directory);

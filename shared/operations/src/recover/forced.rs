@@ -27,6 +27,7 @@ pub async fn unreplicated_writes(
     let machine = nodes::request(context, observation, located).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let own = read_log(
+        context,
         ReachedNode {
             manager: own_node,
             machine,
@@ -47,7 +48,7 @@ pub async fn unreplicated_writes(
             false,
         )
         .await
-            && let Some(log) = read_log(node, &copies).await
+            && let Some(log) = read_log(context, node, &copies).await
         {
             lost = lost.max(Some(writes_lost_by_force(&own, &log, id)));
         }
@@ -55,7 +56,11 @@ pub async fn unreplicated_writes(
     lost
 }
 
-async fn read_log(node: ReachedNode, copies: &CopyDirectory) -> Option<WalHistory> {
+async fn read_log(
+    context: &Context,
+    node: ReachedNode,
+    copies: &CopyDirectory,
+) -> Option<WalHistory> {
     let view = node.manager.observe().await.ok()?;
     let places = Places {
         data_dir: view.data.data_dir,
@@ -65,5 +70,5 @@ async fn read_log(node: ReachedNode, copies: &CopyDirectory) -> Option<WalHistor
     let container = node.manager.container().await.ok()?;
     let is_container = container.is_some();
     let workspace = Workspace::new(container.or(node.machine)?, is_container, places, "");
-    read_history(&workspace, copies).await.ok()?
+    read_history(context, &workspace, copies).await.ok()?
 }

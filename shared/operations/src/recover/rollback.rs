@@ -44,7 +44,7 @@ impl Recovery {
     async fn undo_start(&mut self) -> Result<(), Failure> {
         let (node, workspace) = self.first().reached()?;
         let is_unused = async || {
-            let history = read_history(workspace, &self.copies).await?;
+            let history = read_history(&self.context, workspace, &self.copies).await?;
             let is_whole = history.filter(|history| history.offset() == 0);
             Ok::<_, ShownError>(is_whole.is_some_and(|history| !history.has_writes()))
         };
