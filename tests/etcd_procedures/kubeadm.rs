@@ -73,7 +73,12 @@ fn expired(lab: &Lab, operator: &Operator) {
     assert!(first.stderr.contains("--ssh"));
 
     let report = operator.follow("cert-expired");
-    assert!(report.contains("members n1, n2, n3") && !report.contains("rke"));
+    assert!(report.contains("members n1, n2") && !report.contains("rke"));
+    // The restarted member is found only if the check sees one of the failing connections to it.
+    if !report.contains("members n1, n2, n3") {
+        assert!(report.contains("may be incomplete") && !report.contains("even-voters"));
+        operator.follow("cert-expired");
+    }
     operator.assert_healthy(3);
     wait_for_kubectl(operator, "create configmap renewed", "created");
     lab.wait_control_plane().unwrap();

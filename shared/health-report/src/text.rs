@@ -121,7 +121,10 @@ fn head(assessment: &Assessment, room: Room) -> String {
 /// Which cluster it is and how it was reached.
 pub(super) fn reached(assessment: &Assessment) -> String {
     let seen = &assessment.observation;
-    let cluster = seen.cluster_id.map(|id| format!(" cluster {id}"));
+    // An id that is derived from the flags is wrong if the members joined one at a time.
+    let is_reported = seen.list_source != ListSource::Configuration;
+    let cluster = seen.cluster_id.filter(|_| is_reported);
+    let cluster = cluster.map(|id| format!(" cluster {id}"));
     let mut facts = vec![format!(
         "Checked{} via {} ({})",
         cluster.unwrap_or_default(),
@@ -152,7 +155,9 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
             "the member list was read from {member} without quorum and may be out of date"
         )),
         ListSource::Configuration => Some(
-            "no member returned a member list, so this one is taken from etcd's flags".to_owned(),
+            "no member returned a member list, so this one is taken from etcd's flags and may be \
+             incomplete"
+                .to_owned(),
         ),
         ListSource::Cache => Some(
             "no member returned a member list, so this one is cached from an earlier check"

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use base::human::counted;
 
 use crate::model::{
-    Distribution, Finding, KubernetesObservation, ListedMember, MemberId, NodeObservation, Probe,
-    ProbeErrorKind, ProcessState, Severity, Subject,
+    Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
+    NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_by, host, is_loopback, labels, list_text};
@@ -335,6 +335,10 @@ fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
 }
 
 fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
+    // With kubeadm, the flags of a member name only the members that joined before it.
+    if view.observation.list_source == ListSource::Configuration {
+        return None;
+    }
     let voters = view.quorum.voters;
     let rule = match voters {
         0 => return None,

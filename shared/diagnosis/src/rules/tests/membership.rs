@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{
-    KubernetesObservation, ListedMember, MemberObservation, NodeCondition, NodeObservation,
-    Observation, Probe, ProbeErrorKind, ProcessObservation, ProcessState, Severity, Subject,
-    Verdict,
+    KubernetesObservation, ListSource, ListedMember, MemberObservation, NodeCondition,
+    NodeObservation, Observation, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
+    Severity, Subject, Verdict,
 };
 use crate::rules::assess;
 use crate::testing::*;
@@ -57,6 +57,13 @@ fn the_number_of_voters() {
         let assessment = assess(cluster(size));
         assert_eq!(ids(&assessment).first().copied(), expected, "{size}");
     }
+}
+
+#[test]
+fn voters_are_not_counted_from_the_flags() {
+    let mut observation = cluster(2);
+    observation.list_source = ListSource::Configuration;
+    assert!(!ids(&assess(observation)).contains(&"even-voters"));
 }
 
 #[test]
