@@ -30,12 +30,16 @@ impl Soak {
             return Ok(ExitCode::SUCCESS);
         }
         let chosen = chosen(&self.names)?;
+        // An entry builds only its own test, and could run an outdated binary of another plugin.
+        if !cargo(&["test", "--workspace", "--features=lab", "--no-run"], &[])? {
+            return Ok(ExitCode::FAILURE);
+        }
         let mut lines = Vec::new();
         let mut is_good = true;
         for entry in chosen {
             printer.note(&format!("{}: {}", entry.name, entry.what));
             let begun = Instant::now();
-            let passed = run(entry)?;
+            let passed = cargo(entry.cargo, entry.env)?;
             is_good &= passed;
             lines.push(format!(
                 "{:22} {:>6.1} min   {}",
@@ -69,13 +73,13 @@ fn chosen(names: &[String]) -> Result<Vec<&'static Entry>, ShownError> {
     names.iter().map(find).collect()
 }
 
-fn run(entry: &Entry) -> Result<bool, ShownError> {
+fn cargo(arguments: &[&str], env: &[(&str, &str)]) -> Result<bool, ShownError> {
     let status = crate::cargo::cargo()
-        .args(entry.cargo)
-        .envs(entry.env.iter().copied())
+        .args(arguments)
+        .envs(env.iter().copied())
         .status();
     status.map(|status| status.success()).map_err(|error| {
-        ShownError::failed(format!("\"{}\" could not be started", entry.name)).caused_by(error)
+        ShownError::failed(format!("cannot run `cargo {}`", arguments.join(" "))).caused_by(error)
     })
 }
 
