@@ -63,7 +63,7 @@ fn run(stand: &Stand, arguments: &str, code: i32, phrases: &[&str]) {
     let output = Output::of(stand.command(&[]).args(shlex::split(arguments).unwrap()));
     let text = output.stdout + &output.stderr;
     println!("$ etcd-replace {arguments}\n{text}");
-    assert_eq!(output.code, Some(code));
+    assert_eq!(output.code, Some(code), "{}", output.stderr);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in phrases {
         assert!(text.contains(phrase), "{phrase:?} is missing");

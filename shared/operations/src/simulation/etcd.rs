@@ -2,6 +2,8 @@
 
 //! A stand-in for etcd's gRPC API.
 
+use std::time::Instant;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::etcd::{Endpoint, EtcdError, Stream, StreamFactory, wire};
@@ -104,7 +106,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
     };
     let is_local = matches!(method, "Status" | "MemberList" | "HashKV" | "Snapshot")
         || (method == "Range" && decode::<wire::RangeRequest>(body).serializable);
-    if !is_local && world.leader().is_none() {
+    if !is_local && (world.leader().is_none() || world.is_electing()) {
         return Some(Err("etcdserver: no leader"));
     }
     let header = Some(wire::Header {
@@ -219,7 +221,10 @@ fn change(world: &mut World, position: usize, method: &str, body: &[u8]) -> Resp
             }
             world.add(request.peer_urls, request.is_learner);
         }
-        "MemberRemove" => world.entries.retain(|entry| entry.id != member()),
+        "MemberRemove" => {
+            world.entries.retain(|entry| entry.id != member());
+            world.removed_at = Some(Instant::now());
+        }
         "MemberPromote" => {
             let entry = world.entries.iter_mut().find(|entry| entry.id == member());
             entry.ok_or("etcdserver: member not found")?.is_learner = false;

@@ -3,6 +3,7 @@
 //! Interrupts every operation at every point, and then resumes it or rolls it back.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use base::error::ShownError;
 use engine::journal::{Outcome, Run, load_all};
@@ -244,4 +245,15 @@ fn every_operation_is_rolled_back_or_finished_after_a_kill() {
 #[test]
 fn every_operation_stops_cleanly_at_ctrl_c_and_is_resumed() {
     interrupt(Interruption::CtrlC, Continuation::Resume, 5);
+}
+
+#[test]
+fn a_removal_waits_for_an_election_of_several_rounds() {
+    let world = World {
+        election_time: Duration::from_secs(18),
+        ..World::new(3)
+    };
+    let trial = Trial::new(Kind::Remove, &(world, 2));
+    trial.start(None).unwrap().unwrap();
+    trial.assert_finished();
 }

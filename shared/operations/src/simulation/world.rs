@@ -3,6 +3,7 @@
 //! The state of the simulated members and nodes.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use diagnosis::model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
 use node::RunRecord;
@@ -26,6 +27,9 @@ pub struct World {
     pub cluster: ClusterId,
     pub entries: Vec<ListedMember>,
     pub leader: MemberId,
+    /// How long the members have no leader after a removal, and when that last began.
+    pub election_time: Duration,
+    pub removed_at: Option<Instant>,
     pub added: usize,
     pub lock: Option<Vec<u8>>,
     pub alarms: Vec<Alarm>,
@@ -235,6 +239,11 @@ impl World {
             .filter(|entry| !entry.is_learner)
             .map(|entry| entry.id)
             .collect()
+    }
+
+    pub fn is_electing(&self) -> bool {
+        self.removed_at
+            .is_some_and(|since| since.elapsed() < self.election_time)
     }
 
     /// `None` without a quorum.

@@ -18,6 +18,10 @@ use super::{OnCluster, OnMember};
 
 /// How long a removal is repeated if its response is lost or etcd rejects it.
 const REMOVAL_SECONDS: u32 = 15;
+/// A leader sends no heartbeats while it closes its connections to a machine that has vanished, so a
+/// removal can cause an election. If that needs every remaining vote, it often takes several rounds,
+/// each of up to 10 s on RKE and kubespray clusters.
+const CONFIRMATION_SECONDS: u32 = 60;
 
 /// Stops the member, keeps it from restarting, and locks its database.
 #[derive(Clone)]
@@ -132,19 +136,27 @@ pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Resu
         let context = operation.context();
         context.may_change().await?;
         let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
-        let error = match context.current_list().await {
-            Ok(list) if list.iter().all(|member| member.id != id) => {
-                return operation.observe(false).await;
-            }
-            Ok(_) => response.err().unwrap_or_else(|| {
-                ShownError::failed(format!("member {id} is still listed after its removal"))
-            }),
-            Err(error) => error,
-        };
+        if !is_listed(context, id).await? {
+            return operation.observe(false).await;
+        }
         if !retry.again() {
-            return Err(error.into());
+            let listed =
+                || Failure::failed(format!("member {id} is still listed after its removal"));
+            return Err(response.err().unwrap_or_else(listed));
         }
         context.pause().await?;
+    }
+}
+
+/// Waits until the healthy members agree on their list.
+async fn is_listed(context: &Context, id: MemberId) -> Result<bool, ShownError> {
+    let mut retry = Retry::for_seconds(CONFIRMATION_SECONDS);
+    loop {
+        match context.current_list().await {
+            Ok(list) => return Ok(list.iter().any(|member| member.id == id)),
+            Err(_) if retry.again() => context.pause().await?,
+            Err(error) => return Err(error),
+        }
     }
 }
 
