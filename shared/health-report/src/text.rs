@@ -121,10 +121,7 @@ fn head(assessment: &Assessment, room: Room) -> String {
 /// Which cluster it is and how it was reached.
 pub(super) fn reached(assessment: &Assessment) -> String {
     let seen = &assessment.observation;
-    // An id that is derived from the flags is wrong if the members joined one at a time.
-    let is_reported = seen.list_source != ListSource::Configuration;
-    let cluster = seen.cluster_id.filter(|_| is_reported);
-    let cluster = cluster.map(|id| format!(" cluster {id}"));
+    let cluster = seen.cluster_id.map(|id| format!(" cluster {id}"));
     let mut facts = vec![format!(
         "Checked{} via {} ({})",
         cluster.unwrap_or_default(),

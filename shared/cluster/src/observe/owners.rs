@@ -113,12 +113,9 @@ impl Unclaimed {
     }
 
     fn logged(&self) -> Option<MemberId> {
-        *self.logged.get_or_init(|| {
-            let lines = &self.process.log.value()?.lines;
-            let catalogue = etcd_logs::catalogue().ok()?;
-            let scan = catalogue.scan(lines.iter().map(String::as_str)).ok()?;
-            scan.identity.member_id?.parse().ok()
-        })
+        *self
+            .logged
+            .get_or_init(|| logged_identity(&self.process)?.member_id?.parse().ok())
     }
 
     fn is_alive(&self) -> bool {
@@ -127,6 +124,12 @@ impl Unclaimed {
             ProcessState::Running | ProcessState::Paused | ProcessState::Restarting
         )
     }
+}
+
+/// The ids that the process has written to its log.
+pub(super) fn logged_identity(process: &ProcessObservation) -> Option<etcd_logs::Identity> {
+    let lines = process.log.value()?.lines.iter().map(String::as_str);
+    Some(etcd_logs::catalogue().ok()?.scan(lines).ok()?.identity)
 }
 
 /// Where a process says that its clients find it; the loopback says nothing of where.

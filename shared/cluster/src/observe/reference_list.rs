@@ -7,6 +7,7 @@ use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
 
 use super::Asked;
+use super::owners::logged_identity;
 use crate::access::Earlier;
 
 /// The member list that all else is compared with.
@@ -231,11 +232,19 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
         peer_urls: urls.get(name).cloned().unwrap_or_default(),
         is_learner: false,
     });
+    // The derived id is wrong if the members joined one at a time, so a log has to confirm it.
+    let is_confirmed = processes
+        .iter()
+        .any(|p| logged_cluster(p) == Some(ids.cluster));
     ReferenceList {
-        cluster_id: Some(ids.cluster),
+        cluster_id: is_confirmed.then_some(ids.cluster),
         members: sorted(members.collect()),
         source: ListSource::Configuration,
     }
+}
+
+fn logged_cluster(process: &ProcessObservation) -> Option<ClusterId> {
+    logged_identity(process)?.cluster_id?.parse().ok()
 }
 
 #[cfg(test)]
@@ -244,7 +253,7 @@ mod tests {
 
     use super::*;
     use crate::etcd::Endpoint;
-    use diagnosis::model::{MemberId, Probe, ReadProbe, ResponseHeader};
+    use diagnosis::model::{EtcdConfig, LogTail, MemberId, Probe, ReadProbe, ResponseHeader};
 
     fn entry(id: u64) -> ListedMember {
         ListedMember {
@@ -295,6 +304,32 @@ mod tests {
         assert!(matches!(list.source, ListSource::Linearizable { .. }));
         let ids: Vec<u64> = list.members.iter().map(|member| member.id.0).collect();
         assert_eq!(ids, [1, 3]);
+    }
+
+    #[test]
+    fn a_cluster_id_that_is_derived_from_flags_needs_a_log_that_confirms_it() {
+        let flags = ["--initial-cluster=a=https://a:2380,b=https://b:2380"];
+        let mut process = ProcessObservation {
+            config: EtcdConfig::from_command(flags, []),
+            ..diagnosis::testing::process(1)
+        };
+        let derived = bootstrap_ids(&process.config).unwrap().cluster;
+        for (logged, expected) in [
+            (None, None),
+            (Some(ClusterId(7)), None),
+            (Some(derived), Some(derived)),
+        ] {
+            let lines = Vec::from_iter(logged.map(|cluster| {
+                format!(
+                    "2026-11-22 07:41:43.251403 I | etcdserver: restarting member 1 in cluster \
+                     {cluster} at commit index 9"
+                )
+            }));
+            let source = String::new();
+            process.log = Probe::answered(LogTail { source, lines }, Duration::ZERO);
+            let list = choose(&[], std::slice::from_ref(&process), &[]);
+            assert_eq!((list.cluster_id, list.members.len()), (expected, 2));
+        }
     }
 
     /// Cluster 8, made by a new start at the address of member 2.
