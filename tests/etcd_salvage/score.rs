@@ -3,14 +3,18 @@
 //! Counts the wrong keys of several salvages, and finds out which of them were avoidable.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::PathBuf;
+use std::{fmt, fs};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use lab::Run;
 
 use crate::client::{Acknowledged, State};
+use crate::recording::{PAGE_BYTES, segments};
+
+/// In a record of the log, the lease and the request's header follow the value.
+const RECORD_TAIL_BYTES: usize = 24;
 
 #[derive(Default)]
 pub struct Score {
@@ -59,7 +63,7 @@ impl Score {
         }
         // A salvage drops the records beyond the end of the log, but must not stop before that end.
         let logs: Vec<_> = inputs.iter().map(|data| data.join("member/wal")).collect();
-        let logged = count_present(&later, &logs);
+        let logged = count_present(&without_torn(&later, inputs), &logs);
         self.unlogged += later.len() as u64 - logged;
         self.avoidable += logged + count_present(&earlier, inputs);
     }
@@ -71,6 +75,21 @@ impl Score {
     pub fn percent_right(&self) -> f64 {
         100.0 - self.wrong() as f64 * 100.0 / self.keys as f64
     }
+}
+
+/// The values whose record is not cut off directly behind them. Such a record has no valid checksum.
+fn without_torn<'a>(values: &[&'a str], inputs: &[PathBuf]) -> Vec<&'a str> {
+    let mut whole = values.to_vec();
+    for data in inputs.iter().filter(|_| !values.is_empty()) {
+        let log = fs::read(segments(data).pop().unwrap()).unwrap();
+        let mut pages = log.chunks(PAGE_BYTES);
+        let end = (pages.rposition(|page| page != [0; PAGE_BYTES]).unwrap() + 1) * PAGE_BYTES;
+        whole.retain(|value| {
+            let value = STANDARD.decode(value).unwrap();
+            !(end - RECORD_TAIL_BYTES..=end).any(|end| log[..end].ends_with(&value))
+        });
+    }
+    whole
 }
 
 /// How many of these values some file below `directories` contains in one piece.
