@@ -20,11 +20,15 @@ const RECORD_TAIL_BYTES: usize = 24;
 pub struct Score {
     pub complete: u64,
     pub exact: u64,
+    /// The runs that equal the acknowledged writes up to the revision that they reported.
+    pub exact_at_revision: u64,
     pub refused: u64,
     keys: u64,
     missing: u64,
     outdated: u64,
     pub resurrected: u64,
+    /// The resurrected keys that were not listed for review.
+    pub unreviewed: u64,
     garbled: u64,
     /// The wrong keys whose last write was lost with the end of the log.
     unlogged: u64,
@@ -35,19 +39,24 @@ pub struct Score {
 impl Score {
     pub const HEADINGS: &str = "| Complete | Exact | Refused | Keys right | Missing | Outdated | Resurrected | Garbled | Unlogged | Destroyed | Avoidable |";
 
-    /// `revision` is the one that the salvage of `inputs` reported.
+    /// `revision` and `review` are what the salvage of `inputs` reported.
     pub fn add(
         &mut self,
         served: &State,
         acknowledged: &Acknowledged,
         revision: i64,
         inputs: &[PathBuf],
+        review: &str,
     ) {
         let expected = acknowledged.state_at(i64::MAX);
         let reached = acknowledged.state_at(revision);
         self.exact += u64::from(*served == expected);
+        self.exact_at_revision += u64::from(*served == reached);
         self.keys += expected.len() as u64;
-        self.resurrected += served.keys().filter(|k| !expected.contains_key(*k)).count() as u64;
+        for key in served.keys().filter(|key| !expected.contains_key(*key)) {
+            self.resurrected += 1;
+            self.unreviewed += u64::from(!review.contains(&format!("{key}\t")));
+        }
         let (mut earlier, mut later) = (Vec::new(), Vec::new());
         for (key, value) in &expected {
             match served.get(key) {

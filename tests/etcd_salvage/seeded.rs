@@ -23,8 +23,8 @@ const FULL_RUNS: u64 = 20;
 enum Target {
     /// Every run equals the acknowledged writes.
     Exact,
-    /// Every run has the state at the last entry of its log.
-    Complete,
+    /// Every run has the state at the last entry of its log, even if it cannot claim a complete tree.
+    ExactAtLogEnd,
     /// At least this many exact runs and this share of right keys.
     Share {
         exact: u64,
@@ -35,6 +35,9 @@ enum Target {
     /// value survived are limited. Two copies can differ with no sign of which is right, and a value
     /// can outlive the start of its record.
     Errors { avoidable: u64, resurrected: u64 },
+    /// The same, but every resurrected key must be listed for review. An unlinked page can hold a key
+    /// whose deletion was compacted before the log begins, and then nothing shows that it was deleted.
+    Reviewed { avoidable: u64 },
 }
 
 /// A name, the number of members, the damage, whether it hits a compaction, and the target.
@@ -44,8 +47,8 @@ type Kind = (&'static str, usize, Damage, bool, Target);
 const KINDS: [Kind; 13] = [
     ("Lying disk, 1 transaction", 1, LyingDisk(1), false, Exact),
     ("Lying disk, 20 transactions", 1, LyingDisk(20), false, Exact),
-    ("Lying disk, log's end lost", 1, LyingDiskAndLog, false, Complete),
-    ("Compaction hit, 1 to 3 pages", 1, CompactionPages, true, Errors { avoidable: 5, resurrected: 0 }),
+    ("Lying disk, log's end lost", 1, LyingDiskAndLog, false, ExactAtLogEnd),
+    ("Compaction hit, 1 to 3 pages", 1, CompactionPages, true, Reviewed { avoidable: 5 }),
     ("Compaction hit, lying disk", 1, LyingDisk(20), true, Errors { avoidable: 20, resurrected: 921 }),
     ("Compaction hit, log's end lost", 1, LyingDiskAndLog, true, Errors { avoidable: 20, resurrected: 817 }),
     ("Four zeroed 64 KiB ranges", 1, ZeroedRanges, false, Errors { avoidable: 5, resurrected: 207 }),
@@ -94,7 +97,9 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
         number(&report["revision"]),
         number(&report["missing_revisions"]),
     );
-    score.add(&served, acknowledged, revision, &inputs);
+    let review = report["review_file"].as_str();
+    let review = review.map_or_else(String::new, |path| std::fs::read_to_string(path).unwrap());
+    score.add(&served, acknowledged, revision, &inputs, &review);
     let later = (acknowledged.revision() - revision).max(0);
     assert!(missing <= later, "{what}: {report}");
     if report["case"] == "complete" {
@@ -134,7 +139,7 @@ fn measure(release: &'static str) {
             Exact => score.exact == runs,
             // A few runs say nothing about an average.
             _ if runs < FULL_RUNS => continue,
-            Complete => score.complete == runs && score.avoidable == 0,
+            ExactAtLogEnd => score.exact_at_revision == runs && score.avoidable == 0,
             Share {
                 exact,
                 percent,
@@ -148,6 +153,9 @@ fn measure(release: &'static str) {
                 avoidable,
                 resurrected,
             } => is_within(score.avoidable, avoidable) && is_within(score.resurrected, resurrected),
+            Reviewed { avoidable } => {
+                is_within(score.avoidable, avoidable) && score.unreviewed == 0
+            }
         };
         assert!(
             is_met && score.refused == 0,
