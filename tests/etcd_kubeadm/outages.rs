@@ -12,7 +12,7 @@ use std::time::Duration;
 use lab::{PATIENCE, until};
 
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{Stand, health, run};
+use crate::stand::{Stand, health, run, wait_until};
 
 const TARGET: usize = 1;
 const SURVIVOR: usize = 2;
@@ -101,6 +101,8 @@ fn goes_on(stand: &Stand, step: &str, code: Option<i32>) {
     })
     .unwrap();
     stand.wait_served();
+    // A node can count as NotReady for a moment after the API servers are back.
+    wait_until("the target's node to be Ready", || stand.is_ready(TARGET));
     let name = stand.name(TARGET);
     let words: &[&str] = match code {
         Some(0) => &[],

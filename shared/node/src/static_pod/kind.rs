@@ -261,7 +261,8 @@ fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
         format!("node {node} is NotReady{why}, so no helper pod can run there"),
         format!(
             "Since kubeadm 1.33, a node becomes NotReady when its etcd member fails. Add `--ssh \
-             USER@{{address}}`, or run this command on the node with `--via local`. The kubelet must be \
+             USER@{{address}}`, or run this command on the node with `--via local`. If the cluster has \
+             just regained its quorum, try again in a minute. The kubelet must be \
              running; check that on the node:\n  systemctl status kubelet{}",
             gone.unwrap_or_default()
         ),
