@@ -101,8 +101,6 @@ fn goes_on(stand: &Stand, step: &str, code: Option<i32>) {
     })
     .unwrap();
     stand.wait_served();
-    // A node can count as NotReady for a moment after the API servers are back.
-    wait_until("the target's node to be Ready", || stand.is_ready(TARGET));
     let name = stand.name(TARGET);
     let words: &[&str] = match code {
         Some(0) => &[],
@@ -111,8 +109,13 @@ fn goes_on(stand: &Stand, step: &str, code: Option<i32>) {
         _ => &["resume", &name],
     };
     if !words.is_empty() {
-        let output = stand.replace(words);
-        assert_eq!(output.code, Some(0), "{step}: {output:?}");
+        // The node can turn NotReady for a moment after the API servers are back.
+        wait_until("a run that is not told to try again", || {
+            let output = stand.replace(words);
+            let is_early = output.stderr.contains("has just regained its quorum");
+            assert!(output.code == Some(0) || is_early, "{step}: {output:?}");
+            output.code == Some(0)
+        });
     }
     let read = stand.lab.etcdctl_on([stand.lab.node(TARGET)]);
     let read = read.args(["get", "before", "--print-value-only"]);
