@@ -232,10 +232,10 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
         peer_urls: urls.get(name).cloned().unwrap_or_default(),
         is_learner: false,
     });
-    // The derived id is wrong if the members joined one at a time, so a log has to confirm it.
-    let is_confirmed = processes
-        .iter()
-        .any(|p| logged_cluster(p) == Some(ids.cluster));
+    // The derived id is wrong if the members joined one at a time, so the logs have to confirm it.
+    // They must all agree, because a wiped member that starts over logs the derived id too.
+    let logged: Vec<_> = processes.iter().filter_map(logged_cluster).collect();
+    let is_confirmed = !logged.is_empty() && logged.iter().all(|id| *id == ids.cluster);
     ReferenceList {
         cluster_id: is_confirmed.then_some(ids.cluster),
         members: sorted(members.collect()),
@@ -307,27 +307,33 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_id_that_is_derived_from_flags_needs_a_log_that_confirms_it() {
+    fn a_cluster_id_that_is_derived_from_flags_needs_logs_that_all_confirm_it() {
         let flags = ["--initial-cluster=a=https://a:2380,b=https://b:2380"];
-        let mut process = ProcessObservation {
+        let process = ProcessObservation {
             config: EtcdConfig::from_command(flags, []),
             ..diagnosis::testing::process(1)
         };
         let derived = bootstrap_ids(&process.config).unwrap().cluster;
-        for (logged, expected) in [
-            (None, None),
-            (Some(ClusterId(7)), None),
-            (Some(derived), Some(derived)),
-        ] {
-            let lines = Vec::from_iter(logged.map(|cluster| {
-                format!(
-                    "2026-11-22 07:41:43.251403 I | etcdserver: restarting member 1 in cluster \
-                     {cluster} at commit index 9"
-                )
-            }));
+        let logging = |cluster: &ClusterId| {
+            let lines = vec![format!(
+                "2026-11-22 07:41:43.251403 I | etcdserver: restarting member 1 in cluster \
+                 {cluster} at commit index 9"
+            )];
             let source = String::new();
-            process.log = Probe::answered(LogTail { source, lines }, Duration::ZERO);
-            let list = choose(&[], std::slice::from_ref(&process), &[]);
+            ProcessObservation {
+                log: Probe::answered(LogTail { source, lines }, Duration::ZERO),
+                ..process.clone()
+            }
+        };
+        for (logged, expected) in [
+            (vec![], None),
+            (vec![ClusterId(7)], None),
+            (vec![derived, ClusterId(7)], None),
+            (vec![derived], Some(derived)),
+        ] {
+            let mut processes = vec![process.clone()];
+            processes.extend(logged.iter().map(logging));
+            let list = choose(&[], &processes, &[]);
             assert_eq!((list.cluster_id, list.members.len()), (expected, 2));
         }
     }
