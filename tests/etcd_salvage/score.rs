@@ -86,7 +86,7 @@ impl Score {
     }
 }
 
-/// The values whose record is not cut off directly behind them. Such a record has no valid checksum.
+/// Leaves out each value whose record is cut off just after it, because that record has no valid checksum.
 fn without_torn<'a>(values: &[&'a str], inputs: &[PathBuf]) -> Vec<&'a str> {
     let mut whole = values.to_vec();
     for data in inputs.iter().filter(|_| !values.is_empty()) {

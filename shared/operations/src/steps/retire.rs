@@ -19,7 +19,7 @@ use super::{OnCluster, OnMember};
 /// How long a removal is repeated if its response is lost or etcd rejects it.
 const REMOVAL_SECONDS: u32 = 15;
 /// A leader sends no heartbeats while it closes its connections to a machine that has vanished, so a
-/// removal can cause an election. If that needs every remaining vote, it often takes several rounds,
+/// removal can cause an election. If that needs every remaining vote, it can take several rounds,
 /// each of up to 10 s on RKE and kubespray clusters.
 const CONFIRMATION_SECONDS: u32 = 60;
 
