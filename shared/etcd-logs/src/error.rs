@@ -17,10 +17,8 @@ pub(crate) const MAX_EXPANSION: u64 = 500;
 /// Why a saved log could not be diagnosed.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// Reading or decompressing failed.
     #[error("the log cannot be read")]
     Read(#[source] io::Error),
-    /// There was nothing to read.
     #[error("the log is empty")]
     Empty,
     /// The bytes are not text.
@@ -33,20 +31,13 @@ pub enum LogError {
     },
     /// Text without any line that etcd wrote.
     #[error("found no etcd log records in {}", counted(*lines, "line"))]
-    NotALog {
-        /// Lines read.
-        lines: u64,
-    },
-    /// The limit on line length was exceeded.
+    NotALog { lines: u64 },
     #[error("a line is longer than the limit of {} MiB", MAX_LINE_BYTES >> 20)]
     LineTooLong,
-    /// The limit on JSON nesting was exceeded.
     #[error("JSON is nested deeper than the limit of {MAX_NESTING} levels")]
     NestedTooDeeply,
-    /// The limit on members was exceeded.
     #[error("the lines come from more than the limit of {MAX_MEMBERS} members")]
     TooManyMembers,
-    /// The limit on decompressed size was exceeded.
     #[error("the gzip data expands beyond the limit of {} GiB or {MAX_EXPANSION} times its size", MAX_UNPACKED_BYTES >> 30)]
     UnpacksTooLarge,
 }

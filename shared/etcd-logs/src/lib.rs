@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Log signatures: what etcd writes when something is wrong, and what that means.
+//! Reads etcd logs, and matches them against a catalogue of known problems.
 //!
 //! ```text
 //! saved → wrapper → format → matching (catalogue) → Scan → LogDiagnosis → report
 //! ```
 //!
-//! Nothing here needs a cluster, a runtime or a clock: [`Catalogue::scan_reader`] takes any
-//! reader, [`Catalogue::diagnose`] is a pure function of what was scanned. docs/reference/log-signatures.md has the rules.
+//! The crate needs no cluster, runtime or clock. [`Catalogue::scan_reader`] takes any reader, and
+//! [`Catalogue::diagnose`] is a pure function of the scan. docs/reference/log-signatures.md has the rules.
 
 mod catalogue;
 mod diagnosis;

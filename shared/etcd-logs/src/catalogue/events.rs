@@ -4,15 +4,15 @@ use serde::Deserialize;
 
 use super::Text;
 
-/// What happened in the life of a member, good news included.
+/// A change in a member's state. Unlike a signature, an event need not be a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum EventKind {
-    /// The process began.
+    /// The process started.
     Start,
-    /// It learnt or printed who it is.
+    /// The member logged its name or IDs.
     Identity,
-    /// It serves clients.
+    /// The member serves clients.
     Ready,
     /// A leader is known.
     Leader,
@@ -30,7 +30,7 @@ pub(crate) enum EventKind {
     Consistent,
     /// k3s or RKE2 accepted its etcd member.
     Datastore,
-    /// It was told to stop.
+    /// The process received a signal to stop.
     Shutdown,
     /// systemd saw the process fail.
     Exit,
@@ -54,18 +54,16 @@ pub enum Platform {
     Talos,
 }
 
-/// One event and the lines that tell it.
+/// An event and the messages that report it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Event {
-    /// What happened.
     pub(crate) event: EventKind,
-    /// For a start: its place among the lines that one start prints.
+    /// For a start, the position of this line among those that one start prints.
     #[serde(default)]
     pub(crate) step: u8,
-    /// For a platform: which one.
+    /// The platform that a `Platform` event identifies.
     pub(crate) platform: Option<Platform>,
-    /// The texts, as those of a signature.
     pub(crate) texts: Vec<Text>,
 }
 
@@ -75,7 +73,7 @@ impl Event {
     /// The step of the line with the member's name.
     pub(crate) const NAME_STEP: u8 = 4;
 
-    /// Its position among the lines of a successful start.
+    /// Returns the event's position among the lines of a successful start.
     pub(crate) fn startup_order(&self) -> Option<u8> {
         match self.event {
             EventKind::Start => Some(self.step),

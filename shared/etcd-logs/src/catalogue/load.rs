@@ -15,23 +15,23 @@ pub struct Catalogue {
     signatures: Vec<Signature>,
     events: Vec<Event>,
     searched: Vec<Searched>,
-    /// The number of the entry that counts the lines of a member without a leader.
+    /// The index of the signature that counts the lines of a member without a leader.
     pub(crate) no_quorum: usize,
     pub(crate) prefilter: Prefilter,
 }
 
-/// Which text a key of the prefilter stands for.
+/// A text that may be in a line, because the prefilter found its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Searched {
-    /// A text of a signature: their numbers.
+    /// The indexes of a signature and of one of its texts.
     Signature(usize, usize),
-    /// A text of an event: their numbers.
+    /// The indexes of an event and of one of its texts.
     Event(usize, usize),
-    /// A word that only says that the line has to be looked at.
+    /// One of `WORDS`, which only cause the line to be parsed.
     Word,
 }
 
-/// A mistake in a data file; a test reads them all, so no user sees one.
+/// A mistake in a data file. A test loads all the files, so users do not see this error.
 #[derive(Debug, Error)]
 #[error("the signature file \"{file}\" is not valid: {reason}")]
 pub struct CatalogueError {
@@ -49,7 +49,7 @@ impl Explain for CatalogueError {
 /// The others reveal a crash in the middle of a line.
 const WORDS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
-/// The catalogue, read when it is first asked for: no other command pays for it.
+/// Returns the catalogue. It is loaded on first use, so that other commands start faster.
 ///
 /// # Errors
 /// A mistake in one of the data files, which cannot happen in a tested build.
@@ -157,7 +157,6 @@ impl Catalogue {
         &self.signatures
     }
 
-    /// The signature called `id`.
     pub fn get(&self, id: &str) -> Option<&Signature> {
         self.signatures.iter().find(|signature| signature.id == id)
     }
@@ -180,7 +179,6 @@ impl Catalogue {
         }
     }
 
-    /// The event with this number.
     pub(crate) fn event(&self, number: usize) -> Option<&Event> {
         self.events.get(number)
     }

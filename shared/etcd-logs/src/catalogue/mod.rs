@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The catalogue: one data file per group and one of the events that tell a member's life.
+//! The signatures, in one data file for each group, and the events that change a member's state.
 
 mod events;
 mod load;

@@ -5,28 +5,28 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::VersionRange;
 use crate::matching::Pattern;
 
-/// How bad a signature is. Ordered from harmless to deadly.
+/// The severity of a signature, from least to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Worth knowing, nothing to do.
+    /// No action is needed.
     Info,
-    /// A request was refused; the member is well.
+    /// A healthy member refused a request.
     Refused,
-    /// Needs a look.
+    /// Something needs attention.
     Warning,
     /// Something does not work.
     Error,
     /// The whole cluster is affected.
     Critical,
-    /// An offline tool refused or faulted a file.
+    /// An offline tool rejected a file or found damage in it.
     Offline,
     /// The member cannot run.
     Fatal,
 }
 
 impl Severity {
-    /// Its name as it is printed.
+    /// Returns the name that reports print.
     pub fn name(self) -> &'static str {
         match self {
             Self::Info => "info",
@@ -54,23 +54,23 @@ pub enum Origin {
     Other,
 }
 
-/// The kinds of writer a text comes from, which decides where it is looked for.
+/// The source of a text, which decides where in a line it is searched for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TextKind {
-    /// etcd's or a library's error text, the same in every format: in messages and fields.
+    /// An error of etcd or a library. It is searched for in messages and fields of every format.
     Any,
     /// Messages of 3.3 and of 3.4 without zap.
     Capnslog,
-    /// zap's constant `msg`: the whole of it.
+    /// The complete `msg` field of a zap record.
     ZapMsg,
     /// Lines that no logger wrote, such as Go panics.
     Plain,
-    /// A text of Go, the kernel or a container runtime: in messages and fields.
+    /// An error of Go, the kernel or a container runtime. It is searched for in messages and fields.
     Os,
 }
 
-/// What makes lines seen before it history.
+/// An event that resolves the earlier occurrences of a signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OverWhen {
@@ -90,7 +90,7 @@ pub enum OverWhen {
     Datastore,
 }
 
-/// One text of a signature.
+/// A log message that identifies a signature or an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Text {
@@ -101,23 +101,23 @@ pub struct Text {
         serialize_with = "pattern_text"
     )]
     pub pattern: Pattern,
-    /// Where it is looked for.
+    /// Decides where the pattern is searched for.
     pub kind: TextKind,
     /// The releases in whose source it was found. It is matched in the log of any release.
     #[serde(rename = "in")]
     pub versions: Option<VersionRange>,
-    /// It must be all of the message or field (behind `panic: ` or `Error: `).
+    /// The pattern must match the entire message or field, apart from a leading `panic: ` or `Error: `.
     #[serde(default)]
     pub whole: bool,
-    /// It only wraps a reason: where the line also matches another signature, that one counts.
+    /// The message only wraps another error. If the line also matches another signature, that one counts.
     #[serde(default)]
     pub wrapper: bool,
-    /// It counts only on a fatal or panic line, because running members also log it.
+    /// The text counts only on a fatal or panic line, because running members also log it.
     #[serde(default)]
     pub fatal_only: bool,
-    /// If the line has an `error`, that must contain this.
+    /// Text that the line's `error` field must contain, if the line has that field.
     pub when_error: Option<String>,
-    /// Only lines that contain one of these count, if there are any.
+    /// Unless this list is empty, a line must contain one of these strings.
     #[serde(default)]
     pub needs: Vec<String>,
     /// Lines that contain one of these do not count.
@@ -125,58 +125,54 @@ pub struct Text {
     pub except: Vec<String>,
 }
 
-/// One entry of the catalogue.
+/// A known problem, with the messages that identify it and its remedy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signature {
-    /// Its name, stable for ever.
+    /// The id never changes, because scripts depend on it.
     pub id: String,
-    /// How bad it is.
     pub severity: Severity,
-    /// Its place in the order of diagnosis: of several signatures the lowest rank is the cause.
+    /// If several signatures match, the one with the lowest rank is the cause.
     pub rank: u8,
     /// Where the fault lies. It has no default, so that every new signature has to state it.
     pub origin: Origin,
-    /// What it is, as a short clause without a full stop.
+    /// A short clause without a full stop.
     pub title: String,
-    /// The same with captured values in braces, used where all of them were captured.
+    /// A title with captured values in braces. It is used if all of them were captured.
     pub cause: Option<String>,
-    /// What it means.
     pub meaning: String,
-    /// What to do.
     pub remedy: String,
     /// What to do instead on k3s and RKE2, which do not include etcdctl.
     pub rancher_remedy: Option<String>,
-    /// The command that does it; `{member}` is the member's name, and `{address}` the captured address.
+    /// The command for the remedy. `{member}` is the member's name, and `{address}` the captured address.
     pub command: Option<String>,
-    /// It is usually the consequence of another, often of another member's trouble.
+    /// The problem is usually a symptom of another one, often on another member.
     #[serde(default)]
     pub echo: bool,
-    /// A later start does not end it.
+    /// A restart does not resolve the problem.
     #[serde(default)]
     pub persists: bool,
-    /// Fewer lines than this are only noted.
+    /// Fewer occurrences than this are a minor finding.
     #[serde(default = "one")]
     pub at_least: u32,
-    /// While it lasts it is written again at least this often: seconds.
+    /// While the problem lasts, etcd logs it at least this often.
     pub repeats_seconds: Option<u32>,
-    /// Signatures that, seen in the same life, are the cause of this one.
+    /// Signatures that are the cause of this one if they occur in the same run.
     #[serde(default)]
     pub explained_by: Vec<String>,
-    /// What ends it.
+    /// The events that resolve the problem.
     #[serde(default = "ready")]
     pub over_when: Vec<OverWhen>,
-    /// Issues (`etcd#10722`), sources, documents.
+    /// Issues such as `etcd#10722`, source files and documents.
     pub references: Vec<String>,
-    /// The texts.
     pub texts: Vec<Text>,
-    /// The letter of its group; filled in when the catalogue is read.
+    /// The letter of the group, which is set when the catalogue is loaded.
     #[serde(skip_deserializing)]
     pub group: char,
 }
 
 impl Signature {
-    /// Its command with placeholders for the values from the log.
+    /// Returns the command with placeholders for the values from the log.
     pub(crate) fn example_command(&self) -> Option<String> {
         let command = self.command.as_ref()?;
         Some(
@@ -192,16 +188,15 @@ impl Signature {
     }
 }
 
-/// A group as its data file holds it.
+/// The contents of one data file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
     /// `A` to `L`.
     #[serde(rename = "group")]
     pub letter: char,
-    /// What its signatures are about.
+    /// The topic of the signatures.
     pub title: String,
-    /// The signatures.
     pub signatures: Vec<Signature>,
 }
 

@@ -6,11 +6,10 @@ use std::str::FromStr;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Whose source a text comes from.
+/// The project whose source code contains a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Project {
-    /// etcd itself.
     Etcd,
     /// The database library.
     Bbolt,
@@ -18,21 +17,18 @@ pub enum Project {
     Raft,
 }
 
-/// A release.
+/// A release of a project.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProjectVersion {
-    /// Of what.
     pub project: Project,
     /// Major, minor, patch.
     pub version: [u16; 3],
 }
 
-/// The first and the last of the checked releases that hold a text.
+/// The oldest and the newest of the checked releases that contain a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
-    /// The oldest.
     pub first: ProjectVersion,
-    /// The newest.
     pub last: ProjectVersion,
 }
 
@@ -96,7 +92,7 @@ impl FromStr for VersionRange {
     }
 }
 
-/// `3.4.23` and whatever follows behind a `-` or `+`.
+/// Parses a version such as `3.4.23`, and ignores a suffix after `-` or `+`.
 pub(crate) fn version_numbers(text: &str) -> Option<[u16; 3]> {
     let text = text.split(['-', '+']).next()?;
     let mut parts = text.split('.').map(|part| part.parse().ok());

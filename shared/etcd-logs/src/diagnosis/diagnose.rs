@@ -10,9 +10,9 @@ use super::types::{Finding, LogDiagnosis, Verdict, Window};
 use crate::catalogue::{Catalogue, Severity, Signature};
 use crate::scan::{Hit, Scan, Terminal, Writer};
 
-/// Slowness that ended longer than this before the log's end is only noted.
+/// Slowness that ended this long before the end of the log is a minor finding.
 const STALE: SignedDuration = SignedDuration::from_hours(24);
-/// Leader changes and elections within this time are unrest even if a leader was found each time.
+/// Repeated leader losses within this time are a problem even if each election succeeded.
 const UNREST: SignedDuration = SignedDuration::from_mins(15);
 
 /// A problem explains an exit that gives no reason only if it was logged at most this long before.
@@ -24,7 +24,7 @@ const EXCERPT_LINES: u64 = 100;
 type Found<'d> = (&'d Signature, &'d Hit);
 
 impl Catalogue {
-    /// Decides what the log is about. A pure function: the same scan, the same diagnosis.
+    /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.pairs(&scan.hits) {
@@ -118,7 +118,7 @@ impl Catalogue {
     }
 }
 
-/// The cause: first what the end of the process says, then the lowest rank of all.
+/// Returns the id of the cause. The reason for an exit takes precedence over the lowest rank.
 fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
     let Some(terminal) = &scan.life.terminal else {
@@ -162,7 +162,7 @@ fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
         })
 }
 
-/// Whether lines that come back all the time have not come for long.
+/// Whether a message that repeats while its problem lasts has stopped appearing.
 fn has_ceased(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     let Some(repeats) = signature.repeats_seconds else {
         return false;
@@ -181,7 +181,7 @@ fn has_ceased(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
             .is_some_and(|(end, last)| end.duration_since(*last) > patience)
 }
 
-/// Whether something that ended each time came back so often that it is not over.
+/// Whether the leader was lost so often, and so recently, that the problem is still current.
 fn is_unrest(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     if signature.id != "raft-lostleader" {
         return false;
@@ -234,7 +234,7 @@ fn verdict(cause: Option<&Finding>, current: &[Found<'_>]) -> Verdict {
             Verdict::Damaged
         }
     };
-    // An echo weighs only where it is the best explanation there is.
+    // A symptom affects the verdict only if it is also the cause.
     let loud = current
         .iter()
         .filter(|(signature, _)| !signature.echo)
@@ -244,7 +244,7 @@ fn verdict(cause: Option<&Finding>, current: &[Found<'_>]) -> Verdict {
         .unwrap_or(Verdict::Sound)
 }
 
-/// Adds findings of older lives to those that ended in the last one.
+/// Adds the findings of earlier runs to those that were resolved in the last run.
 fn merge_earlier(known: &mut Vec<Finding>, older: Vec<Finding>) {
     for finding in older {
         match known.iter_mut().find(|other| other.id == finding.id) {

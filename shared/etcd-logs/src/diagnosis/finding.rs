@@ -7,7 +7,6 @@ use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
 use crate::scan::{Hit, Identity, Scan, Terminal, Writer};
 
-/// A finding from a hit.
 pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
     let mut known = hit.captured.clone();
@@ -46,7 +45,7 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
     }
 }
 
-/// The finding for an end that no signature explains: unknown is said to be unknown.
+/// Returns the finding for an exit that no signature explains.
 pub(super) fn unlisted(terminal: &Terminal) -> Finding {
     let said = terminal
         .error
@@ -89,7 +88,7 @@ pub(super) fn unlisted(terminal: &Terminal) -> Finding {
     }
 }
 
-/// `template` with its braces filled, if all of them can be.
+/// Replaces each `{name}` in `template`. Returns `None` if a value is missing.
 fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
     let mut out = String::new();
     let mut rest = template;
@@ -103,7 +102,7 @@ fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
     Some(out)
 }
 
-/// The command with the member's name or address, if the log tells it.
+/// Inserts the member's name and address into a command, if the log shows them.
 fn for_member(command: &str, identity: &Identity, hit: &Hit) -> String {
     let plain = |name: &&String| {
         !name.is_empty()

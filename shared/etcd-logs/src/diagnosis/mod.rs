@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From what was scanned to one cause: the order of diagnosis.
+//! Turns a scan into a verdict, a cause and a report.
 
 mod diagnose;
 mod finding;

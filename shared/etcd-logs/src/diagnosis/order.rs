@@ -2,17 +2,17 @@
 
 use crate::catalogue::Signature;
 
-/// Ranks of what healthy members say about a sick one, and of what follows from a lost quorum.
+/// The ranks of messages about a failed peer, and of the symptoms of a lost quorum.
 pub(super) const CONSEQUENCES: std::ops::RangeInclusive<u8> = 50..=59;
-/// Ranks of the TLS signatures: one wrong certificate shows in several ways.
+/// The ranks of the TLS signatures. One wrong certificate matches several of them.
 const TLS: std::ops::RangeInclusive<u8> = 40..=44;
-/// From this rank on it is slowness or housekeeping, which ends by itself.
+/// The first rank of slowness and housekeeping, which end without intervention.
 pub(super) const SLOWNESS: u8 = 55;
 
-/// From this rank on it is a refused request or housekeeping, which never makes a process exit.
+/// The first rank of refused requests and housekeeping, which never make a process exit.
 pub(super) const HARMLESS: u8 = 70;
 
-/// Whether `other` follows from `cause`, both found in the same life.
+/// Whether `other` is a symptom of `cause` when both occur in the same run.
 pub(super) fn follows(other: &Signature, cause: &Signature) -> bool {
     let files = |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < SLOWNESS;
     other.echo
@@ -23,13 +23,13 @@ pub(super) fn follows(other: &Signature, cause: &Signature) -> bool {
         || CONSEQUENCES.contains(&other.rank) && cause.rank <= other.rank
 }
 
-/// The cause among signatures that are candidates, as their index: the lowest rank, and from
-/// there along `explained_by` as long as what explains it was found too.
+/// Returns the id of the root cause. It starts at the candidate with the lowest rank, and follows
+/// `explained_by` through the signatures in `found`.
 pub(super) fn cause(candidates: &[&Signature], found: &[&Signature]) -> Option<String> {
     let mut now = *candidates
         .iter()
         .min_by_key(|s| (s.rank, std::cmp::Reverse(s.severity)))?;
-    // Bounded, should two signatures explain each other.
+    // The loop is bounded because two signatures could explain each other.
     for _ in 0..found.len() {
         let deeper = found
             .iter()

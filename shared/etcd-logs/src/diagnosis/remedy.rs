@@ -11,7 +11,7 @@ const BY_HAND: &str = "This member runs in a StatefulSet or under an operator, w
     `etcdctl member add`, and start it with --initial-cluster-state=existing. Without a quorum, \
     restore a snapshot with `etcdutl snapshot restore`.";
 
-/// What to do, and the command that does it.
+/// Returns the advice and its command.
 pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (String, Option<&str>) {
     let (text, command) = (&signature.remedy, signature.command.as_deref());
     match platform {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalogue::Severity;
 use crate::scan::{Evidence, Identity, LogStats, PanicSeen};
 
-/// What a log says in one word.
+/// The overall result, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
@@ -15,7 +15,7 @@ pub enum Verdict {
     Sound,
     /// No problem was found, but the log does not show a working member either.
     Unknown,
-    /// Something needs a look.
+    /// Something needs attention.
     Warning,
     /// Something does not work.
     Damaged,
@@ -33,19 +33,19 @@ impl Verdict {
     }
 }
 
-/// What the process was doing where the log ends.
+/// The state of the process at the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberState {
-    /// It served clients.
+    /// The member was serving clients.
     Serving,
-    /// It had started and did not serve yet.
+    /// The member had started but was not serving yet.
     Starting,
-    /// It ended in something it could not survive.
+    /// The process exited with a fatal error or a panic, or was killed.
     Crashed,
-    /// It was told to stop.
+    /// The process received a signal to stop.
     Stopped,
-    /// The log begins after its start and tells of no end.
+    /// The log shows neither a start nor an exit.
     Running,
 }
 
@@ -57,48 +57,45 @@ pub enum ExitKind {
     Panic,
     /// A fatal error of etcd, k3s or RKE2, or a failure that only systemd reported.
     Fatal,
-    /// It left because it was removed from the cluster: exit code 0, in newer releases 1.
+    /// The member was removed from the cluster. The exit code is 0, or 1 in newer releases.
     Removed,
-    /// A signal.
+    /// A clean shutdown after a signal.
     Signal,
-    /// Killed from outside without a word of its own: exit code 137.
+    /// Another process or the kernel killed etcd: exit code 137.
     Killed,
 }
 
-/// The end of the process and the exit code that goes with it.
+/// Describes the exit of the process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExitNote {
-    /// How it ended.
     pub kind: ExitKind,
-    /// The exit code the process usually has then.
+    /// The usual exit code for this kind of exit.
     pub code: Option<u8>,
-    /// The same as a sentence.
+    /// The description that the report prints.
     pub text: String,
     /// The line that shows a failure.
     #[serde(default)]
     pub evidence: Option<Evidence>,
 }
 
-/// One signature found, ready to be shown.
+/// A problem that the log shows, with its evidence and remedy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
     /// The signature's id; `unlisted-fatal` if the catalogue does not know the text.
     pub id: String,
-    /// How bad it is.
     pub severity: Severity,
-    /// What is the matter, in one clause, with the captured values in it.
+    /// One clause that describes the problem, including the captured values.
     pub cause: String,
-    /// What to do.
     pub remedy: String,
-    /// The command that does it.
+    /// The command for the remedy.
     pub command: Option<String>,
-    /// Where to read on.
+    /// Related issues and documents.
     pub references: Vec<String>,
-    /// How many lines said so.
+    /// The number of matching lines.
     pub count: u64,
-    /// The first of them.
+    /// The first matching line.
     pub first: Evidence,
-    /// The last of them.
+    /// The last matching line.
     pub last: Evidence,
     /// Values from the lines: page numbers, paths, ids.
     pub captured: BTreeMap<String, String>,
@@ -106,21 +103,21 @@ pub struct Finding {
     pub peers: Vec<String>,
 }
 
-/// Something that the log leaves open.
+/// A question that the log cannot answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Note {
-    /// What is open.
+    /// Explains what is unknown.
     pub text: String,
-    /// The command that helps to settle it.
+    /// The command that helps to answer the question.
     pub command: String,
 }
 
 /// The part of the log that was judged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Window {
-    /// Number of the life that was judged, from 1; 0 if the log begins after its start.
+    /// The number of the run that was judged, from 1. It is 0 if the log begins after the start.
     pub life: u64,
-    /// Its first line.
+    /// The first line of that run.
     pub first_line: u64,
     /// The log ends in the first lines of a further start.
     pub restarting: bool,
@@ -132,29 +129,26 @@ pub struct Window {
 /// The diagnosis of one member's log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogDiagnosis {
-    /// In one word.
     pub verdict: Verdict,
     /// What the member was doing at the end.
     pub state: MemberState,
-    /// What everything else follows from.
+    /// The root cause.
     pub cause: Option<Finding>,
-    /// What follows from the cause, or is another member's trouble seen from here.
+    /// Symptoms of the cause, or of another member's problem.
     pub echoes: Vec<Finding>,
-    /// What stands beside it and needs a look of its own.
+    /// Independent problems that also need attention.
     pub others: Vec<Finding>,
-    /// What is only worth knowing: too rare or too long ago to act on.
+    /// Minor findings, which are too rare or too old to act on.
     pub noted: Vec<Finding>,
-    /// What was wrong earlier and is over.
+    /// Problems that have been resolved.
     pub earlier: Vec<Finding>,
     /// What the log cannot show.
     #[serde(default)]
     pub notes: Vec<Note>,
-    /// The crashes of the life that was judged.
+    /// The panics of the run that was judged.
     pub panics: Vec<PanicSeen>,
     /// How the process ended, if it did.
     pub exit: Option<ExitNote>,
-    /// Who wrote the log.
     pub identity: Identity,
-    /// What was read.
     pub window: Window,
 }

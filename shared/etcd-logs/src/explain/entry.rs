@@ -7,8 +7,7 @@ use crate::catalogue::{Catalogue, Signature, TextKind};
 /// Width of the explanation's text, in characters.
 const WIDTH: usize = 88;
 
-/// What `explain ID` prints: what it is, its texts by version, the meaning, what to do, where to
-/// read on. `None` if there is no such signature.
+/// Returns the output of `explain ID`, or `None` if there is no such signature.
 pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     let signature = catalogue.get(id)?;
     let mut out = format!("{}: {}\n", signature.id, signature.title);
@@ -57,7 +56,7 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     Some(out)
 }
 
-/// What `explain --list` prints: a line per signature, by group.
+/// Returns the output of `explain --list`, with one line for each signature.
 pub fn explain_list(catalogue: &Catalogue) -> String {
     let width = catalogue
         .signatures()
@@ -81,7 +80,7 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
     out
 }
 
-/// What the flags of a signature mean to a reader.
+/// Describes the optional settings of a signature in sentences.
 pub(super) fn notes(signature: &Signature) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(remedy) = &signature.rancher_remedy {

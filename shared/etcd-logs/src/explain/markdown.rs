@@ -71,7 +71,7 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
     pages
 }
 
-/// Text inside a table cell.
+/// Escapes text for a Markdown table cell.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The catalogue as text for people: one entry, the list, the pages of docs/reference/catalogue.
+//! Renders the catalogue for `explain` and for docs/reference/catalogue.
 
 mod entry;
 mod markdown;

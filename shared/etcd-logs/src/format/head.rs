@@ -6,7 +6,7 @@ use super::go_crash::{is_crash, is_trace};
 use super::time::{epoch, leading_time};
 use crate::line::{Format, Level};
 
-/// What the first bytes of a line reveal.
+/// The format, level and time at the start of a line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Head {
     pub(crate) format: Format,
@@ -24,7 +24,7 @@ impl Head {
         body: 0,
     };
 
-    /// The head of a log record or Go crash that starts at the first byte of `line`.
+    /// Parses the header of a log record or Go crash that starts at the first byte of `line`.
     #[inline]
     pub(crate) fn of_record(line: &str) -> Option<Self> {
         let bytes = line.as_bytes();
@@ -40,7 +40,7 @@ impl Head {
         }
     }
 
-    /// The head of a line that contains no record.
+    /// Classifies a line that contains no record.
     pub(crate) fn of_text(line: &str) -> Self {
         let format = if is_trace(line) {
             Format::GoTrace

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-/// A time with a zone that makes up all of `text`. zap omits the colon in the zone (`+0200`).
+/// Parses `text`, which must be exactly one time with a zone. zap omits the colon in the zone (`+0200`).
 pub(crate) fn rfc3339(text: &str) -> Option<Timestamp> {
     let (time, rest) = leading_time(text.as_bytes())?;
     let has_zone = text.get(19..)?.contains(['Z', '+', '-']);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// How urgent the writer of a line thought it was. Ordered.
+/// A log level, from least to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
@@ -21,15 +21,15 @@ pub enum Level {
     Error,
     /// zap `panic` and `dpanic`, and a Go panic: the process ends with code 2.
     Panic,
-    /// capnslog `C`, zap `fatal`: the process ends (capnslog also logs panics so).
+    /// capnslog `C` and zap `fatal`, after which the process exits. capnslog also uses it for panics.
     Fatal,
 }
 
-/// The format a line is written in, once its wrappers are off.
+/// The format of a line without its wrappers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Format {
-    /// `2021-07-30 06:56:50.766417 E | rafthttp: …`: 3.3, and 3.4 unless told otherwise.
+    /// `2021-07-30 06:56:50.766417 E | rafthttp: …`: 3.3, and the default in 3.4.
     Capnslog,
     /// Go's own log package: raft in 3.4's capnslog mode, gRPC, net/http.
     GoLog,
@@ -46,7 +46,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Whether only a program with a logger of etcd's kind writes such lines.
+    /// Whether a logger wrote the line, as opposed to a crash or plain text.
     pub(crate) fn is_structured(self) -> bool {
         matches!(
             self,
@@ -80,23 +80,22 @@ pub enum Wrapper {
     Export,
 }
 
-/// A line of a log, taken apart.
+/// A parsed log line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogLine {
-    /// The line as it stood in the log, bytes that are no UTF-8 replaced.
+    /// The original line, with invalid UTF-8 replaced.
     pub raw: String,
-    /// When it was written. capnslog and Go's log name no zone: UTC is assumed.
+    /// capnslog and Go's log package write no time zone, so UTC is assumed for them.
     pub time: Option<Timestamp>,
-    /// Its level, where the format has one.
+    /// `None` if the format has no levels.
     pub level: Option<Level>,
     /// The package (capnslog, Go log) or caller (zap).
     pub source: Option<String>,
     /// The message without level, time and source.
     pub message: String,
-    /// zap's other fields; a value that is no string is kept as compact JSON.
+    /// zap's other fields. A value that is not a string is kept as compact JSON.
     pub fields: BTreeMap<String, String>,
-    /// The format.
     pub format: Format,
-    /// The innermost wrapper that was taken off.
+    /// The innermost wrapper that was removed.
     pub wrapper: Option<Wrapper>,
 }

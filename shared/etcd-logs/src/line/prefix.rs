@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The first `bytes` of `text`, less if a character would be cut.
+/// Returns at most the first `bytes` of `text`, without splitting a character.
 pub(crate) fn prefix(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());
     while !text.is_char_boundary(end) {

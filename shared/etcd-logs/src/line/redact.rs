@@ -22,13 +22,12 @@ const SECRET_NAMES: &[&str] = &[
     "::node",
 ];
 
-/// Settings whose names end in `token` and that are no secret: every member's peers know the one,
-/// the other is a kind with the paths of its keys (server/etcdmain/help.go).
+/// Settings that end in `token` but are not secret. All peers know the first, and the second holds a token
+/// type and key paths (server/etcdmain/help.go).
 const OPEN_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 
-/// The value of a setting of etcd's (a flag without dashes, or a variable's name in that form) as it
-/// may be printed. Images hand their own settings over in the same way, such as Bitnami's
-/// `ETCD_ROOT_PASSWORD`, so the name decides.
+/// Redacts the value of a setting, whose name is written as a flag without the leading dashes. The name
+/// decides, because images pass their own secrets this way, such as Bitnami's `ETCD_ROOT_PASSWORD`.
 pub fn shown_setting(name: &str, value: &str) -> String {
     let name = name.to_ascii_lowercase();
     let is_secret = SECRET_NAMES.iter().any(|secret| name.contains(secret))
@@ -39,8 +38,8 @@ pub fn shown_setting(name: &str, value: &str) -> String {
     hide_values(&hide_user_info(value))
 }
 
-/// `text` as it may be printed: one line of bounded length, without control characters (a log
-/// must not steer the terminal), and without what looks like a password or key.
+/// Makes `text` safe to print. The result is one line of bounded length without passwords or keys, and
+/// without control characters, which a terminal would execute.
 pub(crate) fn shown(text: &str) -> String {
     let mut out: String = text
         .chars()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finding the catalogue's texts in lines.
+//! Finds the catalogue's texts in lines.
 
 mod pattern;
 mod prefilter;

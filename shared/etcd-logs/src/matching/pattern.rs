@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The texts of the catalogue are literals with typed gaps where the Go source has a verb, so an
-//! ordered-literals matcher does all that a regular expression would: it compiles nothing at
-//! start-up, adds a few kilobytes to the binary, and cannot be made to run for long by a line.
+//! Matches literals with typed gaps where the Go source has a format verb. Unlike regular expressions, this
+//! needs no compilation at startup, adds only a few kilobytes to the binary, and takes bounded time on any
+//! line.
 
 use std::str::FromStr;
 
@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use crate::line::prefix;
 
-/// The farthest the next literal may be behind an open gap, in bytes.
+/// The longest text that a gap can match.
 const GAP_BYTES: usize = 16 * 1024;
 
 /// How much of a message or field is searched.
@@ -19,7 +19,7 @@ pub(crate) const SEARCHED_BYTES: usize = 256 * 1024;
 /// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
 const ATTEMPTS: usize = 256;
 
-/// What a gap may hold.
+/// The type of text that a gap matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Gap {
     /// `%d`.
@@ -64,10 +64,8 @@ pub(crate) type Capture<'c, 'p> = &'c mut dyn FnMut(&'p str, &str);
 /// A mistake in a text of the catalogue.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum PatternError {
-    /// A brace without its partner.
     #[error("\"{0}\" has an unclosed brace")]
     Unclosed(String),
-    /// An unknown type of gap.
     #[error("\"{0}\" is not a valid gap type")]
     UnknownGap(String),
     /// Two gaps with nothing between them, or no literal long enough to search for.
@@ -94,7 +92,7 @@ impl FromStr for Pattern {
         if !rest.is_empty() {
             pieces.push(Piece::Literal(rest.to_owned()));
         }
-        // An open gap ends at the literal behind it; a typed one knows its own end.
+        // `any` and `word` gaps end at the next literal, so another gap cannot follow them.
         let open = |piece: &Piece| {
             matches!(
                 piece,
@@ -141,8 +139,8 @@ fn piece(inside: &str) -> Result<Piece, PatternError> {
 }
 
 impl Pattern {
-    /// The longest piece of text that stands in every match in the same bytes whether or not the
-    /// line is inside JSON, whose writer escapes quotes, backslashes and `<>&`.
+    /// Returns the longest literal that is the same inside and outside JSON, where quotes, backslashes and
+    /// `<>&` are escaped.
     pub fn key(&self) -> &str {
         literals(&self.pieces)
             .flat_map(|literal| literal.split(['"', '\\', '<', '>', '&', '\t', '\n']))
@@ -158,7 +156,7 @@ impl Pattern {
         })
     }
 
-    /// The text as people read it: gaps in angle brackets.
+    /// Returns the pattern for display, with the gaps in angle brackets.
     pub fn readable(&self) -> String {
         self.pieces
             .iter()
@@ -183,7 +181,7 @@ impl Pattern {
         {
             let at = from + found;
             let start = match self.pieces.first() {
-                // A gap in front of the first literal reaches back as far as it can.
+                // A gap before the first literal extends as far back as possible.
                 Some(Piece::Gap { gap, .. }) => {
                     text[..at].trim_end_matches(|c| gap.may_hold(c)).len()
                 }
@@ -197,7 +195,7 @@ impl Pattern {
         false
     }
 
-    /// Whether the pattern is all of `text`.
+    /// Whether the pattern matches all of `text`.
     pub(crate) fn find_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         Search {
             whole: true,
@@ -230,7 +228,7 @@ impl Gap {
         }
     }
 
-    /// The end of a gap that needs no look at what follows.
+    /// Returns the length of the longest start of `rest` that this gap matches.
     fn end(self, rest: &str) -> Option<usize> {
         if self == Self::Quoted {
             let inner = rest.strip_prefix('"')?;

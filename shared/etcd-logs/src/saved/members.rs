@@ -18,11 +18,10 @@ use crate::scan::{Scan, Scanner};
 /// The diagnosis of one member in a set of saved logs.
 #[derive(Clone, Debug, Serialize)]
 pub struct MemberLog {
-    /// The pod or host in front of its lines, or else its name or ID.
+    /// The pod or host in the prefix of the member's lines, or else its name or ID.
     pub member: Option<String>,
     /// The files that contain its lines, oldest first.
     pub files: Vec<String>,
-    /// What its lines show.
     #[serde(flatten)]
     pub diagnosis: LogDiagnosis,
 }

@@ -10,7 +10,7 @@ use crate::format::Record;
 use crate::line::{Format, shown};
 
 impl Scanner<'_> {
-    /// Whether a candidate is a routine event that has been seen before and has nothing to end.
+    /// Whether a candidate is a routine event that has been seen before and has nothing to resolve.
     #[inline]
     pub(super) fn changes_nothing(&self, candidate: Searched) -> bool {
         let Searched::Event(event, _) = candidate else {

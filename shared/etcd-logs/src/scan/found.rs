@@ -13,7 +13,7 @@ use crate::wrapper::Origin;
 
 /// Signatures up to this rank end the process whatever the level of their line.
 const DEADLY_RANK: u8 = 20;
-/// Crashes kept of a life.
+/// The number of panics that are kept for each run.
 const PANICS: usize = 4;
 
 impl Scanner<'_> {
@@ -121,8 +121,8 @@ impl Scanner<'_> {
         }
         if self.life.terminal_closed {
             self.life.terminal_closed = false;
-            // etcd 3.5.30 ends with "listener failed" once it knows that it was removed: what
-            // explains nothing does not replace what does, within one life.
+            // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
+            // unexplained failure does not replace an explained one.
             let explained = |t: &Terminal| !t.ids.is_empty() && found.is_empty();
             if !self.life.summary.terminal.as_ref().is_some_and(explained) {
                 self.life.summary.terminal = None;

@@ -8,7 +8,7 @@ use super::tally::{PEERS, Tallies};
 use super::types::{Evidence, LifeSummary, PanicSeen};
 use crate::catalogue::{Catalogue, OverWhen, Signature};
 
-/// etcd's prober asks a peer every four seconds; what it reports may be older by an answer's time.
+/// etcd probes a peer every four seconds, and the result can be older by the response time.
 const LAG: SignedDuration = SignedDuration::from_secs(6);
 
 /// The events that can end an alarm.
@@ -19,21 +19,21 @@ const ALARM_EVENTS: [OverWhen; 4] = [
     OverWhen::Consistent,
 ];
 
-/// One run of the process while it is read.
+/// The scanner's state for one run of the process, from its start to its exit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Life {
     pub(super) summary: LifeSummary,
-    /// Its first line, unless it is a further start of etcd inside the same k3s or RKE2 process.
+    /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
     pub(super) start: Option<Evidence>,
-    /// How far its start got, by the steps of the start events.
+    /// The step of the latest start event.
     pub(super) step: u8,
     pub(super) now: Tallies,
     pub(super) over: Tallies,
     pub(super) panics: Vec<PanicSeen>,
-    /// A line of ordinary business came after the terminal line.
+    /// A routine line followed the fatal line.
     pub(super) terminal_closed: bool,
     pub(super) version: Option<[u16; 3]>,
-    /// The `local-member-id` of its lines.
+    /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
     pub(super) ready_time: Option<Timestamp>,
     /// The events seen, each with its peer. They also apply to an earlier stretch of the same run.
@@ -166,7 +166,7 @@ impl Life {
         }
     }
 
-    /// Whether a line of `signature` about `peer` may tell of the time before it connected.
+    /// Whether a line of `signature` may report a probe from before `peer` connected.
     pub(super) fn lags(
         &self,
         signature: &Signature,
@@ -181,8 +181,8 @@ impl Life {
                 .is_some_and(|(connected, time)| time.duration_since(*connected) <= LAG)
     }
 
-    /// Moves to history what `event` ends; a peer's return ends only what names that peer, or
-    /// names none.
+    /// Marks the problems that `event` ends as resolved. A peer's return resolves only those that name that
+    /// peer or no peer.
     pub(super) fn end(&mut self, catalogue: &Catalogue, event: OverWhen, peer: Option<&str>) {
         if self.events.len() < 2 * PEERS
             && !self
@@ -218,7 +218,7 @@ impl Life {
                     continue;
                 }
                 if named {
-                    // It is history now, but history should say about whom.
+                    // The resolved finding should still name its peer.
                     tally.peers.insert(peer.to_owned());
                 }
             }

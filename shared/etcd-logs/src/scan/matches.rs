@@ -23,7 +23,7 @@ pub(super) const PEER_FIELDS: &[&str] = &[
     "remote-peer-server-name",
 ];
 
-/// zap's field names for what the texts of capnslog hold in their gaps.
+/// The name of each gap in capnslog's messages, and the zap fields that hold the same value.
 const FIELDS: &[(&str, &[&str])] = &[
     ("peer", PEER_FIELDS),
     ("member", &["local-member-id"]),
@@ -113,8 +113,7 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
 }
 
 impl Catalogue {
-    /// Every text of every signature that `line` has, wrappers included, as (signature, number
-    /// of the text).
+    /// Returns the signature and index of every text that matches `line`, including wrapper texts.
     pub fn texts_in(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let peeled = unwrap_line(&line.raw);
         let record = Record::parse(&peeled.text, peeled.meta.head);
@@ -133,7 +132,7 @@ impl Catalogue {
     }
 }
 
-/// What the gaps held, and what zap's fields say under the same names.
+/// Returns the values of the gaps and of the equivalent zap fields, by name.
 pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&'p str, String> {
     let mut all = BTreeMap::new();
     let mut keep = |name, value: &str| {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reading a log once, in bounded memory: which signatures and events, in which life of the
-//! process.
+//! Collects the signatures and events of each run of the process, in one pass and in bounded memory.
 
 mod crash_site;
 mod event;

@@ -12,7 +12,7 @@ use crate::catalogue::RESTART_LOOP;
 
 /// The kubelet waits up to five minutes before a restart, and kubeadm's startup probe takes four.
 const LONGEST_GAP: SignedDuration = SignedDuration::from_mins(10);
-/// Starts kept of a log.
+/// The number of recent starts that are kept.
 const KEPT: usize = 32;
 
 /// The last starts of the process, oldest first, and whether each became ready.

@@ -13,7 +13,7 @@ use crate::format::{Record, is_source_location};
 use crate::line::{Format, Level, prefix, shown};
 use crate::wrapper::{Joiner, Origin, unwrap_line};
 
-/// Functions kept of a crash.
+/// The number of stack frames that are kept for each panic.
 const FUNCTIONS: usize = 8;
 /// This many unknown warnings about failures count as an unknown error.
 const REPEATED_WARNINGS: u64 = 5;
@@ -307,7 +307,7 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Sets a finished run aside. The run before it becomes history.
+    /// Stores a finished run as the previous run, and merges the one before it into the history.
     pub(super) fn retire(&mut self, life: Life) {
         if life.summary.number == 0 {
             self.opening = Some(life);

@@ -9,40 +9,40 @@ use crate::catalogue::{Platform, Searched};
 use crate::line::{Format, Wrapper, shown};
 use crate::wrapper::Meta;
 
-/// A line as proof.
+/// A log line that supports a finding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Its file, if several were read.
+    /// The file name, if several files were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// Its number in the log, from 1.
+    /// The line number, from 1.
     pub line: u64,
-    /// When it was written.
+    /// The time in the line or its wrapper.
     pub time: Option<Timestamp>,
-    /// Its message, shortened, secrets and control characters removed.
+    /// The shortened message, without secrets and control characters.
     pub text: String,
 }
 
-/// All lines of one life that match one signature.
+/// All lines of one run that match one signature.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Hit {
-    /// The signature.
+    /// The id of the signature.
     pub id: String,
-    /// How many lines.
+    /// The number of matching lines.
     pub count: u64,
-    /// The first of them.
+    /// The first matching line.
     pub first: Evidence,
-    /// The last of them.
+    /// The last matching line.
     pub last: Evidence,
-    /// What the gaps of the text held last: page number, path, ids.
+    /// The latest value of each gap, such as a page number, path or ID.
     pub captured: BTreeMap<String, String>,
     /// Ids of the members the lines are about.
     pub peers: Vec<String>,
     /// Other signatures found in the same lines.
     pub together_with: Vec<String>,
-    /// It is over: the member served, the peer came back, a leader was elected.
+    /// A later event resolved the problem, such as an election or the return of the peer.
     pub over: bool,
-    /// The last times it was seen, oldest first, at most eight.
+    /// The times of the last eight occurrences, oldest first.
     pub recent: Vec<Timestamp>,
 }
 
@@ -75,35 +75,33 @@ pub enum Writer {
     Supervisor,
 }
 
-/// The end of a process as the log tells it.
+/// An abnormal exit of the process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Terminal {
-    /// The line after which the process could not live on.
+    /// The fatal line.
     pub evidence: Evidence,
-    /// Its error text, where it has one apart from the message. For systemd, etcd's last message.
+    /// The line's `error` field. If systemd wrote the line, this is etcd's last message.
     pub error: Option<String>,
     /// Who wrote that line.
     pub writer: Writer,
-    /// Whether a Go panic or crash followed or was it.
+    /// Whether the line is a Go crash or was followed by one.
     pub panicked: bool,
-    /// Whether a logger wrote it as fatal.
+    /// Whether the line has the level `fatal`.
     pub fatal: bool,
-    /// Signatures found in it and in the lines of the same end.
+    /// The signatures in the lines that report this exit.
     pub ids: Vec<String>,
 }
 
 /// One run of the process, from its first lines to its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LifeSummary {
-    /// Its number in the log, from 1; 0 if the log begins after its start.
+    /// The number of the run, from 1. It is 0 if the log begins after the start.
     pub number: u64,
-    /// The first line.
     pub first_line: u64,
-    /// The last line.
     pub last_line: u64,
     /// The line that says that clients are served.
     pub ready_line: Option<u64>,
-    /// The signal it was told to stop with.
+    /// The signal that stopped the process.
     pub signal: Option<String>,
     /// How long it had been serving clients when the signal arrived.
     pub served_seconds: Option<i64>,
@@ -117,26 +115,23 @@ pub struct LifeSummary {
     pub works: bool,
     /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
     pub alarm_unconfirmed: bool,
-    /// Its end, if it did not survive something.
+    /// Set if the process exited abnormally.
     pub terminal: Option<Terminal>,
 }
 
-/// Who wrote the log, as far as it says.
+/// What the log shows about the member that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The member's name.
     pub name: Option<String>,
-    /// Its own id (hex).
+    /// The member ID in hexadecimal.
     pub member_id: Option<String>,
-    /// The id of the cluster its data belong to (hex).
+    /// The ID of the cluster that the member's data belongs to.
     pub cluster_id: Option<String>,
-    /// Its data directory.
     pub data_dir: Option<String>,
-    /// etcd's version.
     pub version: Option<String>,
-    /// Cluster ids of peers that differ (hex), at most eight.
+    /// Up to eight different cluster IDs that peers reported.
     pub foreign_cluster_ids: Vec<String>,
-    /// The id of a member that was removed: its own, or one that still talks to it (hex).
+    /// The ID of a removed member, which is this member or a peer that still connects to it.
     pub removed_member_id: Option<String>,
 }
 
@@ -151,18 +146,16 @@ impl Identity {
 /// A Go crash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PanicSeen {
-    /// Its first line.
+    /// The first line of the crash.
     pub evidence: Evidence,
-    /// The functions of the first goroutine behind it, innermost first, at most eight.
+    /// Up to eight functions of the goroutine that crashed, innermost first.
     pub functions: Vec<String>,
 }
 
 /// Figures about the whole log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LogStats {
-    /// Lines read.
     pub lines: u64,
-    /// Bytes read.
     pub bytes: u64,
     /// Lines that etcd wrote or that concern it.
     pub recognized_lines: u64,
@@ -180,9 +173,9 @@ pub struct LogStats {
     pub first_time: Option<Timestamp>,
     /// The time of the last line that has one.
     pub last_time: Option<Timestamp>,
-    /// Starts of the process seen.
+    /// The number of times that the process started.
     pub starts: u64,
-    /// Lives that ended in something they could not survive.
+    /// The number of runs that ended abnormally.
     pub crashes: u64,
     /// The first structured format seen.
     pub format: Option<Format>,
@@ -190,28 +183,26 @@ pub struct LogStats {
     pub wrapper: Option<Wrapper>,
 }
 
-/// What one reading of a log found.
+/// The result of scanning one member's log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Scan {
-    /// The life that is diagnosed: the last, or the one before if the last had only begun.
+    /// The run to diagnose. It is the last run, or the previous one if the last has only just started.
     pub life: LifeSummary,
-    /// The signatures of that life; `over` marks those that ended.
+    /// The signatures in that run, including resolved ones.
     pub hits: Vec<Hit>,
-    /// The signatures of lives before it.
+    /// The signatures in earlier runs.
     pub earlier: Vec<Hit>,
-    /// The crashes of that life, at most four.
+    /// Up to four panics of that run.
     pub panics: Vec<PanicSeen>,
-    /// Who wrote the log.
     pub identity: Identity,
     /// Whether the log ends in the first lines of a further start.
     pub restarting: bool,
-    /// Figures about the whole log.
     pub stats: LogStats,
 }
 
 /// A line without its wrappers.
 pub(crate) struct Line<'l> {
-    /// Its number in the file.
+    /// The line number in the file.
     pub(crate) number: u64,
     pub(crate) text: &'l str,
     pub(crate) meta: &'l Meta,

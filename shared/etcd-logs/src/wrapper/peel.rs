@@ -142,7 +142,7 @@ impl<'l> Peeled<'l> {
         }
     }
 
-    /// Adds what the wrapper around this one knows.
+    /// Adds the label, time and origin of the enclosing wrapper.
     pub(crate) fn inside(mut self, outer: Self) -> Self {
         if !outer.label.is_empty() {
             self.label = outer.label;
@@ -204,7 +204,7 @@ impl Joiner {
         line.partial || !self.begun.is_empty()
     }
 
-    /// The whole line if `part` completes it. `raw` is the part with its wrapper.
+    /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Peeled<'l>) -> Option<Peeled<'l>> {
         // The last part starts mid-record, where text can resemble a further wrapper.
         let exact = runtime::docker_json(raw).or_else(|| runtime::cri(raw));
@@ -219,7 +219,7 @@ impl Joiner {
         Some(self.flush()?.inside(part))
     }
 
-    /// The line whose last part never came.
+    /// Returns the buffered parts as one line, even if the last part is missing.
     pub(crate) fn flush(&mut self) -> Option<Peeled<'static>> {
         let whole = std::mem::take(&mut self.begun);
         (!whole.is_empty()).then(|| unwrap_line(&whole).into_owned())
