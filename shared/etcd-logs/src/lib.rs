@@ -34,4 +34,4 @@ pub use format::parse_line;
 pub use line::{Format, Level, LogLine, Wrapper, shown_setting};
 pub use matching::{Pattern, PatternError};
 pub use saved::{MemberLog, SavedLogs};
-pub use scan::{Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal, Writer};
+pub use scan::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};

@@ -252,7 +252,7 @@ fn a_crash_loop_is_judged_by_its_last_start() {
         (found.window.stats.starts, found.window.stats.crashes),
         (3, 3)
     );
-    assert_eq!(found.window.life, 3);
+    assert_eq!(found.window.run, 3);
     let cause = found.cause.unwrap();
     assert_eq!(cause.captured.get("page").map(String::as_str), Some("2"));
     assert!(

@@ -14,7 +14,7 @@ pub struct Catalogue {
     groups: Vec<(String, Group)>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
-    searched: Vec<Searched>,
+    key_candidates: Vec<Candidate>,
     /// The index of the signature that counts the lines of a member without a leader.
     pub(crate) no_quorum: usize,
     pub(crate) prefilter: Prefilter,
@@ -22,7 +22,7 @@ pub struct Catalogue {
 
 /// A text that may be in a line, because the prefilter found its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Searched {
+pub(crate) enum Candidate {
     /// The indexes of a signature and of one of its texts.
     Signature(usize, usize),
     /// The indexes of an event and of one of its texts.
@@ -63,7 +63,7 @@ fn from_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(value).map_err(|e| e.to_string())
 }
 
-fn wrong(file: &str, reason: String) -> CatalogueError {
+fn invalid_file(file: &str, reason: String) -> CatalogueError {
     CatalogueError {
         file: file.to_owned(),
         reason,
@@ -74,13 +74,14 @@ impl Catalogue {
     fn read() -> Result<Self, CatalogueError> {
         let mut groups = Vec::new();
         for (file, text) in GROUPS {
-            let mut group: Group = from_yaml(text).map_err(|reason| wrong(file, reason))?;
+            let mut group: Group = from_yaml(text).map_err(|reason| invalid_file(file, reason))?;
             for signature in &mut group.signatures {
                 signature.group = group.letter;
             }
             groups.push(((*file).to_owned(), group));
         }
-        let events: Vec<Event> = from_yaml(EVENTS).map_err(|reason| wrong("events", reason))?;
+        let events: Vec<Event> =
+            from_yaml(EVENTS).map_err(|reason| invalid_file("events", reason))?;
         Self::new(groups, events)
     }
 
@@ -105,42 +106,42 @@ impl Catalogue {
         for signature in &signatures {
             let known = |id: &&String| !signatures.iter().any(|other| other.id == **id);
             if let Some(unknown) = signature.explained_by.iter().find(known) {
-                return Err(wrong(
+                return Err(invalid_file(
                     &signature.id,
                     format!("no signature is called \"{unknown}\""),
                 ));
             }
         }
 
-        let mut searched = Vec::new();
+        let mut key_candidates = Vec::new();
         let mut keys = Vec::new();
         for (s, signature) in signatures.iter().enumerate() {
             for (t, text) in signature.texts.iter().enumerate() {
-                searched.push(Searched::Signature(s, t));
+                key_candidates.push(Candidate::Signature(s, t));
                 keys.push(text.pattern.key());
             }
         }
         for (e, event) in events.iter().enumerate() {
             for (t, text) in event.texts.iter().enumerate() {
-                searched.push(Searched::Event(e, t));
+                key_candidates.push(Candidate::Event(e, t));
                 keys.push(text.pattern.key());
             }
         }
         for word in WORDS {
-            searched.push(Searched::Word);
+            key_candidates.push(Candidate::Word);
             keys.push(word);
         }
         let prefilter = Prefilter::new(&keys);
         let no_quorum = signatures
             .iter()
             .position(|signature| signature.id == NO_QUORUM)
-            .ok_or_else(|| wrong("l-states", format!("\"{NO_QUORUM}\" is missing")))?;
+            .ok_or_else(|| invalid_file("l-states", format!("\"{NO_QUORUM}\" is missing")))?;
         Ok(Self {
             no_quorum,
             groups,
             signatures,
             events,
-            searched,
+            key_candidates,
             prefilter,
         })
     }
@@ -162,7 +163,7 @@ impl Catalogue {
     }
 
     /// The signatures, events and words whose keys are in `line`.
-    pub(crate) fn candidates(&self, line: &str) -> Vec<Searched> {
+    pub(crate) fn candidates(&self, line: &str) -> Vec<Candidate> {
         let mut candidates = Vec::new();
         for occurrence in self.prefilter.search(line.as_bytes()) {
             self.add_candidate(occurrence, &mut candidates);
@@ -171,11 +172,11 @@ impl Catalogue {
     }
 
     #[inline]
-    pub(crate) fn add_candidate(&self, occurrence: Occurrence, candidates: &mut Vec<Searched>) {
-        if let Some(searched) = self.searched.get(occurrence.key)
-            && !candidates.contains(searched)
+    pub(crate) fn add_candidate(&self, occurrence: Occurrence, candidates: &mut Vec<Candidate>) {
+        if let Some(candidate) = self.key_candidates.get(occurrence.key)
+            && !candidates.contains(candidate)
         {
-            candidates.push(*searched);
+            candidates.push(*candidate);
         }
     }
 

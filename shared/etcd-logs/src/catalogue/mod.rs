@@ -9,7 +9,7 @@ mod version_range;
 
 pub use events::Platform;
 pub(crate) use events::{Event, EventKind};
-pub(crate) use load::Searched;
+pub(crate) use load::Candidate;
 pub use load::{Catalogue, CatalogueError, catalogue};
 pub use signature::{Group, Origin, OverWhen, Severity, Signature, Text, TextKind};
 pub(crate) use version_range::version_numbers;

@@ -2,18 +2,18 @@
 
 use jiff::SignedDuration;
 
-use super::finding::{finding, unlisted};
+use super::finding::{finding, unlisted_fatal};
 use super::notes::notes;
-use super::order::{CONSEQUENCES, HARMLESS, SLOWNESS, cause, follows};
+use super::rank::{CONSEQUENCES, HARMLESS, SLOWNESS, cause, is_symptom_of};
 use super::state;
 use super::types::{Finding, LogDiagnosis, Verdict, Window};
 use crate::catalogue::{Catalogue, Severity, Signature};
-use crate::scan::{Hit, Scan, Terminal, Writer};
+use crate::scan::{Failure, Hit, Scan, Writer};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
 const STALE: SignedDuration = SignedDuration::from_hours(24);
 /// Repeated leader losses within this time are a problem even if each election succeeded.
-const UNREST: SignedDuration = SignedDuration::from_mins(15);
+const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 
 /// A problem explains an exit that gives no reason only if it was logged at most this long before.
 const BEFORE_EXIT: SignedDuration = SignedDuration::from_secs(60);
@@ -21,14 +21,16 @@ const BEFORE_EXIT: SignedDuration = SignedDuration::from_secs(60);
 /// A log without a start and with fewer lines than this was cut out of a longer one.
 const EXCERPT_LINES: u64 = 100;
 
-type Found<'d> = (&'d Signature, &'d Hit);
+type SignatureHit<'d> = (&'d Signature, &'d Hit);
 
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.pairs(&scan.hits) {
-            if hit.over && !is_unrest(signature, hit, scan) || has_ceased(signature, hit, scan) {
+            if hit.over && !is_leader_flapping(signature, hit, scan)
+                || has_stopped_repeating(signature, hit, scan)
+            {
                 earlier.push((signature, hit));
             } else if is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan) {
                 noted.push((signature, hit));
@@ -47,7 +49,7 @@ impl Catalogue {
             }));
         }
 
-        let show = |found: &[Found<'_>]| -> Vec<Finding> {
+        let show = |found: &[SignatureHit<'_>]| -> Vec<Finding> {
             let mut found = found.to_vec();
             found.sort_by_key(|(signature, _)| {
                 (signature.rank, std::cmp::Reverse(signature.severity))
@@ -64,19 +66,19 @@ impl Catalogue {
                 .iter()
                 .find(|(s, _)| s.id == *id)
                 .map(|(s, hit)| finding(s, hit, scan)),
-            None => scan.life.terminal.as_ref().map(unlisted),
+            None => scan.run.failure.as_ref().map(unlisted_fatal),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
         let ended_with = |id: &String| {
-            scan.life
-                .terminal
+            scan.run
+                .failure
                 .as_ref()
                 .is_some_and(|t| t.ids.contains(id))
         };
-        let is_echo = |(signature, hit): &Found<'_>| match cause_signature {
+        let is_symptom = |(signature, hit): &SignatureHit<'_>| match cause_signature {
             None => signature.echo,
             Some(cause) => {
-                follows(signature, cause)
+                is_symptom_of(signature, cause)
                     || hit.together_with.contains(&cause.id)
                     || ended_with(&cause.id) && ended_with(&signature.id)
             }
@@ -85,14 +87,14 @@ impl Catalogue {
             .iter()
             .copied()
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
-            .partition(|found| is_echo(found));
+            .partition(|found| is_symptom(found));
 
         let verdict = state::verdict(scan).max(verdict(cause.as_ref(), &current));
         let mut earlier = show(&earlier);
         merge_earlier(&mut earlier, show(&self.pairs(&scan.earlier)));
         LogDiagnosis {
             verdict,
-            state: state::state(&scan.life),
+            state: state::state(&scan.run),
             cause,
             echoes: show(&echoes),
             others: show(&others),
@@ -100,18 +102,18 @@ impl Catalogue {
             earlier,
             notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
-            exit: state::exit(&scan.life),
+            exit: state::exit(&scan.run),
             identity: scan.identity.clone(),
             window: Window {
-                life: scan.life.number,
-                first_line: scan.life.first_line,
+                run: scan.run.number,
+                first_line: scan.run.first_line,
                 restarting: scan.restarting,
                 stats: scan.stats.clone(),
             },
         }
     }
 
-    fn pairs<'d>(&'d self, hits: &'d [Hit]) -> Vec<Found<'d>> {
+    fn pairs<'d>(&'d self, hits: &'d [Hit]) -> Vec<SignatureHit<'d>> {
         hits.iter()
             .filter_map(|hit| Some((self.get(&hit.id)?, hit)))
             .collect()
@@ -119,9 +121,9 @@ impl Catalogue {
 }
 
 /// Returns the id of the cause. The reason for an exit takes precedence over the lowest rank.
-fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
+fn cause_of(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
-    let Some(terminal) = &scan.life.terminal else {
+    let Some(failure) = &scan.run.failure else {
         return cause(&all, &all);
     };
     let among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
@@ -130,10 +132,10 @@ fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
             .filter(|(signature, hit)| keep(signature, hit));
         cause(&Vec::from_iter(kept.map(|(signature, _)| *signature)), &all)
     };
-    let is_last = |s: &Signature| terminal.ids.contains(&s.id);
-    let gives_no_reason = terminal.writer == Writer::Supervisor || !terminal.ids.is_empty();
+    let is_last = |s: &Signature| failure.ids.contains(&s.id);
+    let gives_no_reason = failure.writer == Writer::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
-    let blames_etcd = terminal.writer == Writer::Host && terminal.evidence.text.contains("etcd");
+    let blames_etcd = failure.writer == Writer::Host && failure.evidence.text.contains("etcd");
     among(&|s, _| is_last(s) && !s.echo)
         // etcd often fails in an unrelated place after a write error.
         .or_else(|| among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
@@ -142,14 +144,14 @@ fn cause_of(current: &[Found<'_>], scan: &Scan) -> Option<String> {
                 (gives_no_reason || blames_etcd && s.rank < *CONSEQUENCES.start())
                     && !s.echo
                     && s.rank < HARMLESS
-                    && is_shortly_before(hit, terminal, scan)
+                    && is_shortly_before(hit, failure, scan)
             })
         })
         .or_else(|| among(&|s, _| is_last(s)))
 }
 
-fn is_shortly_before(hit: &Hit, terminal: &Terminal, scan: &Scan) -> bool {
-    let exit = terminal.evidence.time.or(scan.stats.last_time);
+fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
+    let exit = failure.evidence.time.or(scan.stats.last_time);
     exit.zip(hit.last.time)
         .is_none_or(|(exit, last)| exit.duration_since(last) <= BEFORE_EXIT)
 }
@@ -157,32 +159,32 @@ fn is_shortly_before(hit: &Hit, terminal: &Terminal, scan: &Scan) -> bool {
 /// One disk stall is a minor finding, but it is enough to make k3s lose a lease and exit.
 fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
     hit.id == "slow-fsync"
-        && scan.life.terminal.as_ref().is_some_and(|terminal| {
-            terminal.writer != Writer::Etcd && is_shortly_before(hit, terminal, scan)
+        && scan.run.failure.as_ref().is_some_and(|failure| {
+            failure.writer != Writer::Etcd && is_shortly_before(hit, failure, scan)
         })
 }
 
 /// Whether a message that repeats while its problem lasts has stopped appearing.
-fn has_ceased(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
+fn has_stopped_repeating(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     let Some(repeats) = signature.repeats_seconds else {
         return false;
     };
     let ended_with_it = scan
-        .life
-        .terminal
+        .run
+        .failure
         .as_ref()
         .is_some_and(|t| t.ids.contains(&signature.id));
-    let patience = SignedDuration::from_secs(i64::from(repeats) * 4);
+    let silence_limit = SignedDuration::from_secs(i64::from(repeats) * 4);
     !ended_with_it
         && scan
             .stats
             .last_time
             .zip(hit.recent.last())
-            .is_some_and(|(end, last)| end.duration_since(*last) > patience)
+            .is_some_and(|(end, last)| end.duration_since(*last) > silence_limit)
 }
 
 /// Whether the leader was lost so often, and so recently, that the problem is still current.
-fn is_unrest(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
+fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     if signature.id != "raft-lostleader" {
         return false;
     }
@@ -198,7 +200,7 @@ fn is_unrest(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     else {
         return false;
     };
-    last.duration_since(*first) <= UNREST && end.duration_since(*last) <= UNREST
+    last.duration_since(*first) <= FLAPPING_WINDOW && end.duration_since(*last) <= FLAPPING_WINDOW
 }
 
 /// Whether a current hit is too small, too rare or too old to be a finding.
@@ -226,7 +228,7 @@ fn took_seconds(hit: &Hit) -> bool {
     number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit()))
 }
 
-fn verdict(cause: Option<&Finding>, current: &[Found<'_>]) -> Verdict {
+fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
     let of = |severity: Severity| match severity {
         Severity::Info => Verdict::Sound,
         Severity::Refused | Severity::Warning => Verdict::Warning,
@@ -235,11 +237,12 @@ fn verdict(cause: Option<&Finding>, current: &[Found<'_>]) -> Verdict {
         }
     };
     // A symptom affects the verdict only if it is also the cause.
-    let loud = current
+    let independent = current
         .iter()
         .filter(|(signature, _)| !signature.echo)
         .map(|(s, _)| of(s.severity));
-    loud.chain(cause.map(|cause| of(cause.severity)))
+    independent
+        .chain(cause.map(|cause| of(cause.severity)))
         .max()
         .unwrap_or(Verdict::Sound)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::remedy::remedy;
 use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{Hit, Identity, Scan, Terminal, Writer};
+use crate::scan::{Failure, Hit, Identity, Scan, Writer};
 
 pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
@@ -46,12 +46,12 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
 }
 
 /// Returns the finding for an exit that no signature explains.
-pub(super) fn unlisted(terminal: &Terminal) -> Finding {
-    let said = terminal
+pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
+    let said = failure
         .error
         .clone()
-        .unwrap_or_else(|| terminal.evidence.text.clone());
-    let (what, remedy, reference) = match terminal.writer {
+        .unwrap_or_else(|| failure.evidence.text.clone());
+    let (what, remedy, reference) = match failure.writer {
         Writer::Etcd => (
             "etcd exited with an unrecognized error",
             "Read the preceding log lines, and search etcd's issue tracker for the error.",
@@ -62,7 +62,7 @@ pub(super) fn unlisted(terminal: &Terminal) -> Finding {
             "The error comes from k3s or RKE2, so etcd may not be at fault. Correct what it names, or search that project's issue tracker for it.",
             "https://github.com/k3s-io/k3s/issues",
         ),
-        Writer::Supervisor if terminal.error.is_some() => (
+        Writer::Supervisor if failure.error.is_some() => (
             "the service failed after this message",
             "Correct what the message names. If it is not an error, check the kernel log at that time.",
             "systemd.service(5)",
@@ -81,8 +81,8 @@ pub(super) fn unlisted(terminal: &Terminal) -> Finding {
         command: None,
         references: vec![reference.to_owned()],
         count: 1,
-        first: terminal.evidence.clone(),
-        last: terminal.evidence.clone(),
+        first: failure.evidence.clone(),
+        last: failure.evidence.clone(),
         captured: BTreeMap::new(),
         peers: Vec::new(),
     }

@@ -5,7 +5,7 @@
 mod diagnose;
 mod finding;
 mod notes;
-mod order;
+mod rank;
 mod remedy;
 mod report;
 mod state;

@@ -19,8 +19,8 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
             command: command.to_owned(),
         })
     };
-    let (life, stats) = (&scan.life, &scan.stats);
-    let state = state(life);
+    let (run, stats) = (&scan.run, &scan.stats);
+    let state = state(run);
     let (check_cluster, supervisor_log) = match stats.platform {
         None => (
             "kubectl etcd-health",
@@ -68,7 +68,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         );
     }
     if state == MemberState::Stopped {
-        let when = life
+        let when = run
             .served_seconds
             .filter(|seconds| (0..600).contains(seconds))
             .map(|seconds| format!(" {seconds} s after it became ready"))
@@ -80,7 +80,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
             supervisor_log,
         );
     }
-    if let Some(error) = &life.unmatched_error
+    if let Some(error) = &run.unmatched_error
         && state != MemberState::Crashed
         && verdict < Verdict::Damaged
     {
@@ -99,7 +99,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         );
     }
     let has = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    if life.alarm_unconfirmed
+    if run.alarm_unconfirmed
         || has(&["nospace", "corrupt-cluster", "hash-divergence"])
             && !has(&["alarm-raised"])
             && stats.platform != Some(Platform::Rancher)

@@ -5,7 +5,7 @@
 use crate::catalogue::{Platform, Signature};
 
 const REPAIR_COMMAND: &str = "kubectl etcd-replace";
-const BY_HAND: &str = "This member runs in a StatefulSet or under an operator, which is not a \
+const MANUAL_REPAIR: &str = "This member runs in a StatefulSet or under an operator, which is not a \
     supported platform, so follow the procedure of its chart or operator. To replace a member while \
     the others have quorum, run `etcdctl member remove`, move its data directory aside, run \
     `etcdctl member add`, and start it with --initial-cluster-state=existing. Without a quorum, \
@@ -27,7 +27,7 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             let rebuilds =
                 |text: &str| text.contains("replace node") || text.contains("replace recover");
             if ours.into_iter().chain(command).any(rebuilds) {
-                text = format!("{text} {BY_HAND}").trim_start().to_owned();
+                text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
             (text, command.filter(|command| !is_ours(command)))
         }

@@ -49,9 +49,9 @@ impl<'m> LogsReport<'m> {
 /// The diagnosis as text for a terminal. `source` names the file or member.
 pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     let mut out = String::new();
-    headline(&mut out, diagnosis, source);
+    write_headline(&mut out, diagnosis, source);
     match &diagnosis.cause {
-        Some(cause) => in_full(&mut out, cause, crash_site(&diagnosis.panics)),
+        Some(cause) => write_finding(&mut out, cause, crash_site(&diagnosis.panics)),
         None if diagnosis.verdict == Verdict::Sound => {
             out.push_str("\nThe log shows no current problem.\n")
         }
@@ -59,7 +59,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     }
     list(&mut out, "Related symptoms:", &diagnosis.echoes);
     for other in &diagnosis.others {
-        in_full(&mut out, other, None);
+        write_finding(&mut out, other, None);
     }
     list(&mut out, "Minor findings:", &diagnosis.noted);
     list(&mut out, "Earlier in the log:", &diagnosis.earlier);
@@ -82,7 +82,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     out
 }
 
-fn headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
+fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     let verdict = match diagnosis.verdict {
         Verdict::Sound => "sound",
         Verdict::Unknown => "unknown",
@@ -151,7 +151,7 @@ fn headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     }
 }
 
-fn in_full(out: &mut String, finding: &Finding, function: Option<&String>) {
+fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.
     let _ = writeln!(out, "  {}: {}", place(&finding.first), finding.first.text);

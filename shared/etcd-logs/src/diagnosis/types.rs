@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::Severity;
-use crate::scan::{Evidence, Identity, LogStats, PanicSeen};
+use crate::scan::{Evidence, Identity, LogStats, PanicTrace};
 
 /// The overall result, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -116,7 +116,8 @@ pub struct Note {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Window {
     /// The number of the run that was judged, from 1. It is 0 if the log begins after the start.
-    pub life: u64,
+    #[serde(rename = "life")]
+    pub run: u64,
     /// The first line of that run.
     pub first_line: u64,
     /// The log ends in the first lines of a further start.
@@ -146,7 +147,7 @@ pub struct LogDiagnosis {
     #[serde(default)]
     pub notes: Vec<Note>,
     /// The panics of the run that was judged.
-    pub panics: Vec<PanicSeen>,
+    pub panics: Vec<PanicTrace>,
     /// How the process ended, if it did.
     pub exit: Option<ExitNote>,
     pub identity: Identity,

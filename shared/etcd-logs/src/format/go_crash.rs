@@ -10,7 +10,7 @@ pub(super) fn is_crash(line: &str) -> bool {
         "runtime: out of memory",
     ]
     .iter()
-    .any(|head| line.starts_with(head))
+    .any(|header| line.starts_with(header))
 }
 
 /// Whether the line belongs to a goroutine trace: its heading, a call, or the location of a call.

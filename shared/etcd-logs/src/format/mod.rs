@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The formats that etcd writes. Every line gets a cheap [`Head`]; only lines that may matter are
+//! The formats that etcd writes. Every line gets a cheap [`Header`]; only lines that may matter are
 //! parsed into a [`Record`].
 
 mod go_crash;
-mod head;
+mod header;
 pub(crate) mod json;
 mod record;
 mod time;
 
 pub(crate) use go_crash::is_source_location;
-pub(crate) use head::Head;
+pub(crate) use header::Header;
 pub(crate) use record::Record;
 pub use record::parse_line;
 pub(crate) use time::{rfc3339, time_of_day};

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use super::json::{for_each_field, unescape};
-use super::{Head, is_source_location};
-use crate::line::{Format, LogLine, shown};
+use super::{Header, is_source_location};
+use crate::line::{Format, LogLine, sanitize};
 use crate::wrapper::unwrap_line;
 
 /// Fields after this many are ignored. etcd's start line has about 60.
@@ -37,7 +37,7 @@ const SHOWN_FIELDS: &[&str] = &[
 /// A parsed line that borrows from the log.
 #[derive(Debug)]
 pub(crate) struct Record<'l> {
-    pub(crate) head: Head,
+    pub(crate) header: Header,
     pub(crate) message: Cow<'l, str>,
     /// Whether its JSON is incomplete.
     pub(crate) truncated: bool,
@@ -48,16 +48,19 @@ pub(crate) struct Record<'l> {
 
 impl<'l> Record<'l> {
     #[inline]
-    pub(crate) fn parse(line: &'l str, head: Head) -> Self {
-        let body = line.get(head.body..).unwrap_or_default().trim_ascii_start();
+    pub(crate) fn parse(line: &'l str, header: Header) -> Self {
+        let body = line
+            .get(header.body..)
+            .unwrap_or_default()
+            .trim_ascii_start();
         let mut record = Self {
-            head,
+            header,
             message: body.into(),
             truncated: false,
             source: None,
             fields: Vec::new(),
         };
-        match head.format {
+        match header.format {
             Format::ZapJson => {
                 record.message = "".into();
                 record.read_fields(body);
@@ -128,7 +131,7 @@ impl<'l> Record<'l> {
         if !details.is_empty() {
             let _ = write!(text, " ({})", details.join(", "));
         }
-        shown(&text)
+        sanitize(&text)
     }
 }
 
@@ -136,12 +139,12 @@ impl<'l> Record<'l> {
 pub fn parse_line(raw: &[u8]) -> LogLine {
     let raw = String::from_utf8_lossy(raw);
     let raw = raw.trim_end_matches(['\r', '\n']);
-    let peeled = unwrap_line(raw);
-    let record = Record::parse(&peeled.text, peeled.meta.head);
+    let unwrapped = unwrap_line(raw);
+    let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
     LogLine {
         raw: raw.to_owned(),
-        time: peeled.meta.time(),
-        level: record.head.level,
+        time: unwrapped.meta.time(),
+        level: record.header.level,
         source: record.source.map(str::to_owned),
         message: record.message.into_owned(),
         fields: record
@@ -149,7 +152,7 @@ pub fn parse_line(raw: &[u8]) -> LogLine {
             .iter()
             .map(|(name, value)| ((*name).to_owned(), unescape(value).into_owned()))
             .collect(),
-        format: record.head.format,
-        wrapper: peeled.meta.wrapper,
+        format: record.header.format,
+        wrapper: unwrapped.meta.wrapper,
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
     let &[h, hh, b':', m, mm, b':', s, ss, ..] = text else {
         return None;
     };
-    Some(two(h, hh)? * 3600 + two(m, mm)? * 60 + two(s, ss)?)
+    Some(two_digits(h, hh)? * 3600 + two_digits(m, mm)? * 60 + two_digits(s, ss)?)
 }
 
 /// The date and time at the start of `text`, and what follows. Without a zone, UTC is assumed.
@@ -48,7 +48,11 @@ pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
     else {
         return None;
     };
-    let days = days_since_epoch(two(c, cc)? * 100 + two(y, yy)?, two(m, mm)?, two(d, dd)?)?;
+    let days = days_since_epoch(
+        two_digits(c, cc)? * 100 + two_digits(y, yy)?,
+        two_digits(m, mm)?,
+        two_digits(d, dd)?,
+    )?;
     let mut seconds = days * 86_400 + i64::from(time_of_day(clock)?);
     let mut nanos = 0;
     if let [b'.', fraction @ ..] = rest {
@@ -75,7 +79,7 @@ pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
         [b'Z', after @ ..] => rest = after,
         [sign @ (b'+' | b'-'), h, hh, b':', m, mm, after @ ..]
         | [sign @ (b'+' | b'-'), h, hh, m, mm, after @ ..] => {
-            let offset = i64::from(two(*h, *hh)? * 3600 + two(*m, *mm)? * 60);
+            let offset = i64::from(two_digits(*h, *hh)? * 3600 + two_digits(*m, *mm)? * 60);
             seconds += if *sign == b'+' { -offset } else { offset };
             rest = after;
         }
@@ -85,7 +89,7 @@ pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
 }
 
 #[inline]
-fn two(tens: u8, ones: u8) -> Option<u32> {
+fn two_digits(tens: u8, ones: u8) -> Option<u32> {
     (tens.is_ascii_digit() && ones.is_ascii_digit())
         .then(|| u32::from((tens - b'0') * 10 + (ones - b'0')))
 }

@@ -3,10 +3,10 @@
 //! One log line as plain data.
 
 mod log_line;
-mod prefix;
 mod redact;
+mod truncate;
 
 pub use log_line::{Format, Level, LogLine, Wrapper};
-pub(crate) use prefix::prefix;
-pub(crate) use redact::shown;
+pub(crate) use redact::sanitize;
 pub use redact::shown_setting;
+pub(crate) use truncate::truncate;

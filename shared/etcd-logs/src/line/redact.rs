@@ -24,14 +24,14 @@ const SECRET_NAMES: &[&str] = &[
 
 /// Settings that end in `token` but are not secret. All peers know the first, and the second holds a token
 /// type and key paths (server/etcdmain/help.go).
-const OPEN_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
+const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 
 /// Redacts the value of a setting, whose name is written as a flag without the leading dashes. The name
 /// decides, because images pass their own secrets this way, such as Bitnami's `ETCD_ROOT_PASSWORD`.
 pub fn shown_setting(name: &str, value: &str) -> String {
     let name = name.to_ascii_lowercase();
     let is_secret = SECRET_NAMES.iter().any(|secret| name.contains(secret))
-        || name.ends_with("token") && !OPEN_TOKENS.contains(&name.as_str());
+        || name.ends_with("token") && !PUBLIC_TOKENS.contains(&name.as_str());
     if is_secret && !value.is_empty() {
         return "[removed]".to_owned();
     }
@@ -40,7 +40,7 @@ pub fn shown_setting(name: &str, value: &str) -> String {
 
 /// Makes `text` safe to print. The result is one line of bounded length without passwords or keys, and
 /// without control characters, which a terminal would execute.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn sanitize(text: &str) -> String {
     let mut out: String = text
         .chars()
         .take(SHOWN_CHARS)
@@ -134,20 +134,20 @@ mod tests {
     #[test]
     fn secrets_and_control_characters_do_not_pass() {
         assert_eq!(
-            shown("dial https://root:hunter2@10.0.0.1:2379/x"),
+            sanitize("dial https://root:hunter2@10.0.0.1:2379/x"),
             "dial https://[removed]@10.0.0.1:2379/x"
         );
         assert_eq!(
-            shown(r#"{"user":"root","password":"hunter2","a":1}"#),
+            sanitize(r#"{"user":"root","password":"hunter2","a":1}"#),
             r#"{"user":"root","password":"[removed]","a":1}"#
         );
         assert_eq!(
-            shown("--password=hunter2 --name=m1"),
+            sanitize("--password=hunter2 --name=m1"),
             "--password=[removed] --name=m1"
         );
-        assert_eq!(shown("a\u{1b}[31mred\u{7}"), "a\u{fffd}[31mred\u{fffd}");
+        assert_eq!(sanitize("a\u{1b}[31mred\u{7}"), "a\u{fffd}[31mred\u{fffd}");
         assert_eq!(
-            shown("key -----BEGIN EC PRIVATE KEY----- abc"),
+            sanitize("key -----BEGIN EC PRIVATE KEY----- abc"),
             "key [removed]"
         );
     }
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn ordinary_text_passes_unchanged() {
         let line = "failed to reach the peerURL(https://10.0.0.3:2380) of member 7b57c1f4d5e77649";
-        assert_eq!(shown(line), line);
-        assert_eq!(shown(&"x".repeat(500)).chars().count(), SHOWN_CHARS + 1);
+        assert_eq!(sanitize(line), line);
+        assert_eq!(sanitize(&"x".repeat(500)).chars().count(), SHOWN_CHARS + 1);
     }
 }

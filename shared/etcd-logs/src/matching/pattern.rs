@@ -9,7 +9,7 @@ use std::str::FromStr;
 use memchr::memmem::{self, Finder};
 use thiserror::Error;
 
-use crate::line::prefix;
+use crate::line::truncate;
 
 /// The longest text that a gap can match.
 const GAP_BYTES: usize = 16 * 1024;
@@ -169,7 +169,7 @@ impl Pattern {
 
     /// Whether the pattern occurs in `text`.
     pub(crate) fn find<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
-        let text = prefix(text, SEARCHED_BYTES);
+        let text = truncate(text, SEARCHED_BYTES);
         let mut search = Search {
             whole: false,
             attempts: ATTEMPTS,
@@ -183,7 +183,7 @@ impl Pattern {
             let start = match self.pieces.first() {
                 // A gap before the first literal extends as far back as possible.
                 Some(Piece::Gap { gap, .. }) => {
-                    text[..at].trim_end_matches(|c| gap.may_hold(c)).len()
+                    text[..at].trim_end_matches(|c| gap.accepts(c)).len()
                 }
                 _ => at,
             };
@@ -216,7 +216,7 @@ fn literals(pieces: &[Piece]) -> impl Iterator<Item = &str> {
 
 impl Gap {
     #[inline(always)]
-    fn may_hold(self, c: char) -> bool {
+    fn accepts(self, c: char) -> bool {
         match self {
             Self::Int => c.is_ascii_digit() || c == '-',
             Self::Hex => c.is_ascii_hexdigit() || c == 'x',
@@ -240,7 +240,7 @@ impl Gap {
             })?;
             return Some(close + 2);
         }
-        let end = rest.find(|c| !self.may_hold(c)).unwrap_or(rest.len());
+        let end = rest.find(|c| !self.accepts(c)).unwrap_or(rest.len());
         (end > 0).then_some(end)
     }
 }
@@ -267,7 +267,7 @@ impl<'p> Search<'_, 'p> {
                 (name, literal.as_str())
             }
             Piece::Gap { name, gap } => {
-                let near = prefix(text, GAP_BYTES);
+                let near = truncate(text, GAP_BYTES);
                 let limit = if *gap == Gap::Any {
                     near.len()
                 } else {
@@ -275,7 +275,7 @@ impl<'p> Search<'_, 'p> {
                 };
                 let length = match (gap, later.first()) {
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
-                        memmem::find_iter(prefix(text, limit + next.len()).as_bytes(), next)
+                        memmem::find_iter(truncate(text, limit + next.len()).as_bytes(), next)
                             .take(self.attempts)
                             .find(|length| self.follow(later, &text[*length..]).is_some())?
                     }

@@ -4,8 +4,8 @@
 
 use jiff::Timestamp;
 
-use crate::format::{Head, rfc3339};
-use crate::line::prefix;
+use crate::format::{Header, rfc3339};
+use crate::line::truncate;
 
 /// Fields that hold the log line, best first.
 const MESSAGE: &[&str] = &[
@@ -81,7 +81,7 @@ impl Entry {
         if let Some(rank) = rank(MESSAGE) {
             self.message.offer(rank, value);
         } else if let Some(rank) = rank(LABEL) {
-            self.label.offer(rank, prefix(value, 256));
+            self.label.offer(rank, truncate(value, 256));
         } else if rank(&["timestamp", "time", "date"]).is_some() {
             self.time = self.time.or_else(|| rfc3339(value));
         } else if name == "REALTIME_TIMESTAMP" {
@@ -90,8 +90,8 @@ impl Entry {
                 .ok()
                 .and_then(|micros| Timestamp::from_microsecond(micros).ok());
         } else if name == "SYSLOG_IDENTIFIER" {
-            prefix(value, 256).clone_into(&mut self.program);
-        } else if Head::of_record(value).is_some_and(|head| head.format.is_structured())
+            truncate(value, 256).clone_into(&mut self.program);
+        } else if Header::of_record(value).is_some_and(|header| header.format.is_structured())
             && !name.starts_with("std")
         {
             // Ansible repeats `stdout` and `stderr` as arrays of lines.

@@ -8,21 +8,21 @@ use super::export::{Entry, Table, journal_field, starts_journal_entry};
 use super::input::{clean, read_blocks};
 use super::json_export::JsonExport;
 use super::layout::{Layout, continues, next_record, unframed, width};
-use super::stretch::{Stretch, join_by_member};
+use super::segment::{Segment, join_by_member};
 use super::timeline::Timeline;
-use crate::catalogue::{Catalogue, Searched};
+use crate::catalogue::{Candidate, Catalogue};
 use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};
-use crate::format::Head;
-use crate::line::{Format, Wrapper, prefix};
+use crate::format::Header;
+use crate::line::{Format, Wrapper, truncate};
 use crate::scan::{Line, Scanner};
-use crate::wrapper::{Joiner, Origin, Peeled, label_of, origin_of, unwrap_line};
+use crate::wrapper::{Joiner, Producer, Unwrapped, label_of, producer_of, unwrap_line};
 
-/// Returns one stretch for each member in the file. `blank` has read nothing and supplies the settings.
+/// Returns one segment for each member in the file. `blank` has read nothing and supplies the settings.
 pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
     blank: Scanner<'c>,
     input: &mut dyn Read,
-) -> Result<Vec<Stretch<'c>>, LogError> {
+) -> Result<Vec<Segment<'c>>, LogError> {
     let mut reader = FileReader {
         router: Router {
             catalogue,
@@ -42,13 +42,13 @@ pub(super) fn read_file<'c>(
     };
     let bytes = read_blocks(input, &mut |block| reader.block(block))?;
     reader.flush()?;
-    let mut stretches = Vec::new();
+    let mut segments = Vec::new();
     for timeline in reader.router.timelines {
-        stretches.extend(timeline.finish()?);
+        segments.extend(timeline.finish()?);
     }
-    let (members, noise): (Vec<_>, Vec<_>) = stretches
+    let (members, noise): (Vec<_>, Vec<_>) = segments
         .into_iter()
-        .partition(|stretch| stretch.scanner.stats.recognized_lines > 0);
+        .partition(|segment| segment.scanner.stats.recognized_lines > 0);
     let mut members = join_by_member(members)?;
     let is_alone = members.len() == 1;
     let stats = &mut members
@@ -60,7 +60,7 @@ pub(super) fn read_file<'c>(
         .stats;
     stats.unrecognized_lines += noise
         .iter()
-        .map(|stretch| stretch.scanner.stats.unrecognized_lines)
+        .map(|segment| segment.scanner.stats.unrecognized_lines)
         .sum::<u64>();
     if is_alone {
         (stats.lines, stats.bytes) = (reader.lines, bytes);
@@ -138,34 +138,34 @@ impl FileReader<'_> {
     fn line(
         &mut self,
         line: &str,
-        candidates: &[Searched],
+        candidates: &[Candidate],
         truncated: bool,
     ) -> Result<(), LogError> {
         let in_export = self.json.is_open() || self.journal.is_some() || self.table.is_some();
         if line.is_empty() || in_export && self.continue_export(line)? {
             return Ok(());
         }
-        let mut peeled = unwrap_line(line);
-        peeled.meta.truncated = truncated && peeled.meta.head.format != Format::ZapJson;
-        if self.router.joiner.concerns(&peeled) {
-            return self.router.route_new(line, peeled);
+        let mut unwrapped = unwrap_line(line);
+        unwrapped.meta.truncated = truncated && unwrapped.meta.header.format != Format::ZapJson;
+        if self.router.joiner.needs_joining(&unwrapped) {
+            return self.router.route_new(line, unwrapped);
         }
-        if peeled.meta.head.format == Format::Plain && !peeled.meta.is_foreign() {
-            if self.start_export(line, &peeled)? {
+        if unwrapped.meta.header.format == Format::Plain && !unwrapped.meta.is_foreign() {
+            if self.start_export(line, &unwrapped)? {
                 return Ok(());
             }
-            peeled = self.router.without_learned_prefix(peeled);
+            unwrapped = self.router.without_learned_prefix(unwrapped);
         }
-        self.router.route(&peeled, candidates)
+        self.router.route(&unwrapped, candidates)
     }
 
-    fn start_export(&mut self, line: &str, peeled: &Peeled<'_>) -> Result<bool, LogError> {
-        if let Some(at) = JsonExport::start_in(&peeled.text) {
-            let (before, json) = peeled.text.split_at(at);
-            self.json.begin(if peeled.label.is_empty() {
+    fn start_export(&mut self, line: &str, unwrapped: &Unwrapped<'_>) -> Result<bool, LogError> {
+        if let Some(at) = JsonExport::start_in(&unwrapped.text) {
+            let (before, json) = unwrapped.text.split_at(at);
+            self.json.begin(if unwrapped.label.is_empty() {
                 label_of(before)
             } else {
-                peeled.label.to_string()
+                unwrapped.label.to_string()
             });
             self.json
                 .read(json, &mut |entry| self.router.entry(&entry))?;
@@ -235,28 +235,28 @@ struct Router<'c> {
 impl Router<'_> {
     fn entry(&mut self, entry: &Entry) -> Result<(), LogError> {
         for line in clean(entry.message.get().unwrap_or_default()).lines() {
-            let mut peeled = unwrap_line(line);
+            let mut unwrapped = unwrap_line(line);
             if let Some(label) = entry.label.get().filter(|label| !label.is_empty()) {
-                peeled.label = label.into();
+                unwrapped.label = label.into();
             }
-            let meta = &mut peeled.meta;
+            let meta = &mut unwrapped.meta;
             meta.wrapper.get_or_insert(Wrapper::Export);
             meta.wrapper_time = meta.wrapper_time.or(entry.time);
-            let origin = origin_of(&entry.program, line);
-            if meta.origin == Origin::Unknown || origin == Origin::Foreign {
-                meta.origin = origin;
+            let producer = producer_of(&entry.program, line);
+            if meta.producer == Producer::Unknown || producer == Producer::Foreign {
+                meta.producer = producer;
             }
-            self.route_new(line, peeled)?;
+            self.route_new(line, unwrapped)?;
         }
         Ok(())
     }
 
     /// Routes text that was decoded or rejoined, so the search of its block does not apply.
-    fn route_new(&mut self, raw: &str, peeled: Peeled<'_>) -> Result<(), LogError> {
-        let whole = if self.joiner.concerns(&peeled) {
-            self.joiner.join(raw, peeled)
+    fn route_new(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
+        let whole = if self.joiner.needs_joining(&unwrapped) {
+            self.joiner.join(raw, unwrapped)
         } else {
-            Some(peeled)
+            Some(unwrapped)
         };
         whole.map_or(Ok(()), |line| {
             self.route(&line, &self.catalogue.candidates(&line.text))
@@ -265,15 +265,15 @@ impl Router<'_> {
 
     /// Plain text has no recognizable start, so it is assumed to have the same kind of prefix as the
     /// previous record.
-    fn without_learned_prefix<'l>(&self, line: Peeled<'l>) -> Peeled<'l> {
+    fn without_learned_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {
             rest = rest
                 .split_once([' ', '\t'])
                 .map_or("", |(_, rest)| rest.trim_ascii_start());
         }
-        let before = prefix(&line.text, line.text.len() - rest.len());
-        let label = label_of(prefix(before, 1024));
+        let before = truncate(&line.text, line.text.len() - rest.len());
+        let label = label_of(truncate(before, 1024));
         let fits = match label.as_str() {
             "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
             label => self
@@ -284,7 +284,7 @@ impl Router<'_> {
         if !fits {
             return line;
         }
-        Peeled {
+        Unwrapped {
             label: label.into(),
             ..unwrap_line(rest).into_owned()
         }
@@ -292,11 +292,11 @@ impl Router<'_> {
     }
 
     #[inline]
-    fn route(&mut self, line: &Peeled<'_>, candidates: &[Searched]) -> Result<(), LogError> {
-        if line.text.is_empty() || line.meta.origin == Origin::Foreign {
+    fn route(&mut self, line: &Unwrapped<'_>, candidates: &[Candidate]) -> Result<(), LogError> {
+        if line.text.is_empty() || line.meta.producer == Producer::Foreign {
             return Ok(());
         }
-        let is_record = line.meta.head.format.is_structured();
+        let is_record = line.meta.header.format.is_structured();
         if is_record {
             self.prefix_words = line.prefix_words;
         } else if line.meta.is_foreign() {
@@ -310,11 +310,11 @@ impl Router<'_> {
                 label => timeline.label == label,
             });
         if !stays {
-            self.select(prefix(&line.label, 1024))?;
+            self.select(truncate(&line.label, 1024))?;
         }
         if is_record
             && !candidates.is_empty()
-            && next_record(&line.text, candidates.contains(&Searched::Word)).is_some()
+            && next_record(&line.text, candidates.contains(&Candidate::Word)).is_some()
         {
             return self.route_each_record(line);
         }
@@ -327,13 +327,13 @@ impl Router<'_> {
     }
 
     #[cold]
-    fn route_each_record(&mut self, line: &Peeled<'_>) -> Result<(), LogError> {
+    fn route_each_record(&mut self, line: &Unwrapped<'_>) -> Result<(), LogError> {
         let (mut rest, mut meta) = (&*line.text, line.meta);
-        while let Some(head) = Head::of_record(rest) {
+        while let Some(header) = Header::of_record(rest) {
             let text;
-            (text, rest) =
-                rest.split_at(next_record(rest, head.format.is_structured()).unwrap_or(rest.len()));
-            meta.head = head;
+            (text, rest) = rest
+                .split_at(next_record(rest, header.format.is_structured()).unwrap_or(rest.len()));
+            meta.header = header;
             self.timelines[self.current].push(&Line {
                 number: self.number,
                 text: text.trim_end(),

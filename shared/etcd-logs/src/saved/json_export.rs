@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use super::export::Entry;
 use crate::error::{LogError, MAX_NESTING};
 use crate::format::json::{split_string, unescape};
-use crate::line::prefix;
+use crate::line::truncate;
 use crate::matching::SEARCHED_BYTES;
 
 /// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
@@ -138,7 +138,7 @@ impl JsonExport {
             return Ok(());
         }
         let Some(key) = open.key.take() else {
-            open.key = Some(prefix(value, 256).to_owned());
+            open.key = Some(truncate(value, 256).to_owned());
             return Ok(());
         };
         let name = if key == "name" { &open.name } else { &key };
@@ -154,8 +154,8 @@ impl JsonExport {
         }
         open.entry.note(name, &unescape(value));
         match key.as_str() {
-            "level" => open.level = prefix(value, 16).to_ascii_lowercase(),
-            "ts" => open.time = format!(",\"ts\":{quote}{}{quote}", prefix(value, 64)),
+            "level" => open.level = truncate(value, 16).to_ascii_lowercase(),
+            "ts" => open.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),
             "msg" if open.fields.len() < SEARCHED_BYTES => {
                 open.fields.insert_str(0, &format!(",\"msg\":\"{value}\""))
             }

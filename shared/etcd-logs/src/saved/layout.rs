@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 
 use super::export::{Table, starts_journal_entry};
-use crate::format::{Head, Record};
+use crate::format::{Header, Record};
 use crate::line::Format;
 use crate::wrapper::unwrap_line;
 
@@ -42,9 +42,9 @@ impl Layout {
             }
             full += 1;
             continued += usize::from(lines.get(number + 1).is_some_and(|next| continues(next)));
-            let peeled = unwrap_line(line);
-            let record = Record::parse(&peeled.text, peeled.meta.head);
-            if record.head.format == Format::ZapJson {
+            let unwrapped = unwrap_line(line);
+            let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
+            if record.header.format == Format::ZapJson {
                 incomplete += usize::from(record.truncated);
             } else {
                 incomplete += usize::from(ends_abruptly(&record.message));
@@ -108,7 +108,7 @@ pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     let rest = text.as_bytes().get(skipped..)?;
     let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|at| {
         let start = skipped + at - if rest[at] == b'|' { BEFORE_BAR } else { 0 };
-        Head::of_record(text.get(start..)?).map(|_| start)
+        Header::of_record(text.get(start..)?).map(|_| start)
     });
     if !may_have_panic {
         return record;
@@ -127,7 +127,7 @@ pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
 
 fn starts_record(line: &str) -> bool {
     let meta = unwrap_line(line).meta;
-    !matches!(meta.head.format, Format::Plain | Format::GoTrace)
+    !matches!(meta.header.format, Format::Plain | Format::GoTrace)
         || meta.clock.is_some()
         || meta.wrapper_time.is_some()
 }

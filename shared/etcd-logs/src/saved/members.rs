@@ -8,11 +8,11 @@ use std::io::Read;
 use serde::Serialize;
 
 use super::file::read_file;
-use super::stretch::{Stretch, join_by_member};
+use super::segment::{Segment, join_by_member};
 use crate::catalogue::Catalogue;
 use crate::diagnosis::LogDiagnosis;
 use crate::error::LogError;
-use crate::line::shown;
+use crate::line::sanitize;
 use crate::scan::{Scan, Scanner};
 
 /// The diagnosis of one member in a set of saved logs.
@@ -30,7 +30,7 @@ pub struct MemberLog {
 pub struct SavedLogs<'c> {
     catalogue: &'c Catalogue,
     several_files: bool,
-    stretches: Vec<Stretch<'c>>,
+    segments: Vec<Segment<'c>>,
 }
 
 impl<'c> SavedLogs<'c> {
@@ -39,7 +39,7 @@ impl<'c> SavedLogs<'c> {
         Self {
             catalogue,
             several_files: files > 1,
-            stretches: Vec::new(),
+            segments: Vec::new(),
         }
     }
 
@@ -48,11 +48,11 @@ impl<'c> SavedLogs<'c> {
     /// # Errors
     /// If it is unreadable, is not an etcd log, or exceeds a limit.
     pub fn read(&mut self, name: &str, input: &mut dyn Read) -> Result<(), LogError> {
-        let name = shown(name);
+        let name = sanitize(name);
         let blank = Scanner::new(self.catalogue, self.several_files.then(|| name.clone()));
-        for mut stretch in read_file(self.catalogue, blank, input)? {
-            stretch.files.push(name.clone());
-            self.stretches.push(stretch);
+        for mut segment in read_file(self.catalogue, blank, input)? {
+            segment.files.push(name.clone());
+            self.segments.push(segment);
         }
         Ok(())
     }
@@ -63,15 +63,15 @@ impl<'c> SavedLogs<'c> {
     /// If there are too many members.
     pub fn diagnose(self) -> Result<Vec<MemberLog>, LogError> {
         let mut members = Vec::new();
-        for stretch in join_by_member(self.stretches)? {
-            let label = Some(stretch.label.as_str()).filter(|label| !label.is_empty());
+        for segment in join_by_member(self.segments)? {
+            let label = Some(segment.label.as_str()).filter(|label| !label.is_empty());
             members.push(MemberLog {
                 member: label
-                    .or(stretch.name())
-                    .or(stretch.scanner.member_id())
-                    .map(shown),
-                files: stretch.files,
-                diagnosis: self.catalogue.diagnose(&stretch.scanner.finish()),
+                    .or(segment.name())
+                    .or(segment.scanner.member_id())
+                    .map(sanitize),
+                files: segment.files,
+                diagnosis: self.catalogue.diagnose(&segment.scanner.finish()),
             });
         }
         members.sort_by_cached_key(|log| {

@@ -12,7 +12,7 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
-mod stretch;
+mod segment;
 mod timeline;
 
 pub use members::{MemberLog, SavedLogs};

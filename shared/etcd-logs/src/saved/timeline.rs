@@ -3,12 +3,12 @@
 //! Puts the lines with one label in time order.
 //!
 //! The first lines are held back until their direction is clear. A newest-first log is then reversed
-//! batch by batch. Where time jumps back or another member appears, a new stretch begins.
+//! batch by batch. Where time jumps back or another member appears, a new segment begins.
 
 use std::cmp::Ordering;
 
-use super::stretch::{JITTER_SECONDS, Stretch, join_by_member};
-use crate::catalogue::Searched;
+use super::segment::{JITTER_SECONDS, Segment, join_by_member};
+use crate::catalogue::Candidate;
 use crate::error::{LogError, MAX_MEMBERS};
 use crate::line::Format;
 use crate::scan::{Line, OtherMember, Scanner};
@@ -21,7 +21,7 @@ struct HeldLine {
     number: u64,
     text: String,
     meta: Meta,
-    candidates: Vec<Searched>,
+    candidates: Vec<Candidate>,
 }
 
 pub(super) struct Timeline<'c> {
@@ -36,9 +36,9 @@ pub(super) struct Timeline<'c> {
     /// The last second of each format. Formats can differ in zone and precision.
     seconds: [i64; 4],
     current: Scanner<'c>,
-    /// In a newest-first log, the stretch that follows the batch in time.
-    newer: Option<Stretch<'c>>,
-    finished: Vec<Stretch<'c>>,
+    /// In a newest-first log, the segment that follows the batch in time.
+    newer: Option<Segment<'c>>,
+    finished: Vec<Segment<'c>>,
 }
 
 impl<'c> Timeline<'c> {
@@ -70,7 +70,7 @@ impl<'c> Timeline<'c> {
         Ok(())
     }
 
-    pub(super) fn finish(mut self) -> Result<Vec<Stretch<'c>>, LogError> {
+    pub(super) fn finish(mut self) -> Result<Vec<Segment<'c>>, LogError> {
         if !self.batch.is_empty() {
             self.scan_batch();
         }
@@ -81,8 +81,8 @@ impl<'c> Timeline<'c> {
 
     fn hold(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
-        let (clock, time) = match (meta.head.time, meta.clock) {
-            (Some(time), _) => (clock_of(meta.head.format), Some(time.as_nanosecond())),
+        let (clock, time) = match (meta.header.time, meta.clock) {
+            (Some(time), _) => (clock_of(meta.header.format), Some(time.as_nanosecond())),
             (None, Some(seconds)) => (4, Some(i128::from(seconds))),
             (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
         };
@@ -158,8 +158,8 @@ impl<'c> Timeline<'c> {
 
     #[inline]
     fn scan(&mut self, line: &Line<'_>) {
-        if let Some(time) = line.meta.head.time {
-            let (clock, second) = (clock_of(line.meta.head.format), time.as_second());
+        if let Some(time) = line.meta.header.time {
+            let (clock, second) = (clock_of(line.meta.header.format), time.as_second());
             if second + JITTER_SECONDS < self.seconds[clock] {
                 self.switch_to(self.current.empty());
             }
@@ -175,9 +175,9 @@ impl<'c> Timeline<'c> {
         let next = match other {
             OtherMember::Name => self.current.split_off_start(),
             OtherMember::Id(id) => {
-                let known = self.finished.iter().rposition(|stretch| {
-                    stretch.scanner.member_id() == Some(&id)
-                        && stretch.scanner.stats.last_time <= line.meta.time()
+                let known = self.finished.iter().rposition(|segment| {
+                    segment.scanner.member_id() == Some(&id)
+                        && segment.scanner.stats.last_time <= line.meta.time()
                 });
                 known.map_or_else(
                     || self.current.empty(),
@@ -194,7 +194,7 @@ impl<'c> Timeline<'c> {
         let scanner = std::mem::replace(&mut self.current, next);
         self.seconds = [i64::MIN; 4];
         if scanner.stats.lines > 0 {
-            self.finished.push(Stretch {
+            self.finished.push(Segment {
                 label: self.label.clone(),
                 files: Vec::new(),
                 scanner,

@@ -3,7 +3,7 @@
 //! Explains a panic by its stack trace. Damaged files cause runtime errors such as an index out of
 //! range, whose messages say nothing.
 
-use super::types::{Hit, PanicSeen, Terminal};
+use super::types::{Failure, Hit, PanicTrace};
 
 /// Parts of the names of functions that decode a file, and the signature for that file.
 const SITES: &[(&str, &str)] = &[
@@ -19,8 +19,8 @@ const SITES: &[(&str, &str)] = &[
 ];
 
 /// The function that crashed, below those of the runtime and the loggers.
-pub(crate) fn crash_site(panics: &[PanicSeen]) -> Option<&String> {
-    let is_messenger = |name: &str| {
+pub(crate) fn crash_site(panics: &[PanicTrace]) -> Option<&String> {
+    let is_runtime_or_logger = |name: &str| {
         ["runtime.", "go.uber.org/zap", "panic"]
             .iter()
             .any(|skipped| name.starts_with(skipped))
@@ -28,17 +28,17 @@ pub(crate) fn crash_site(panics: &[PanicSeen]) -> Option<&String> {
     panics
         .iter()
         .flat_map(|panic| &panic.functions)
-        .find(|name| !is_messenger(name))
+        .find(|name| !is_runtime_or_logger(name))
 }
 
 /// Attributes an unexplained panic to the file that was being decoded.
-pub(super) fn explain(terminal: &mut Terminal, panics: &[PanicSeen]) -> Option<Hit> {
+pub(super) fn explain(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {
     // The runtime reports a deadlock or a lack of memory as `fatal error`, wherever it happens.
-    if !terminal.ids.is_empty() || !terminal.evidence.text.starts_with("panic: ") {
+    if !failure.ids.is_empty() || !failure.evidence.text.starts_with("panic: ") {
         return None;
     }
     let function = crash_site(panics)?;
     let (_, id) = SITES.iter().find(|(part, _)| function.contains(part))?;
-    terminal.ids.push((*id).to_owned());
-    Some(Hit::derived(id, 1, &terminal.evidence, &terminal.evidence))
+    failure.ids.push((*id).to_owned());
+    Some(Hit::derived(id, 1, &failure.evidence, &failure.evidence))
 }

@@ -1,36 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::life::Life;
 use super::matches::{captured, find};
+use super::run::Run;
 use super::scanner::{OtherMember, Scanner};
 use super::tally::Tally;
 use super::types::{Line, Writer};
-use crate::catalogue::{Event, EventKind, OverWhen, Searched, version_numbers};
+use crate::catalogue::{Candidate, Event, EventKind, OverWhen, version_numbers};
 use crate::format::Record;
-use crate::line::{Format, shown};
+use crate::line::{Format, sanitize};
 
 impl Scanner<'_> {
     /// Whether a candidate is a routine event that has been seen before and has nothing to resolve.
     #[inline]
-    pub(super) fn changes_nothing(&self, candidate: Searched) -> bool {
-        let Searched::Event(event, _) = candidate else {
+    pub(super) fn changes_nothing(&self, candidate: Candidate) -> bool {
+        let Candidate::Event(event, _) = candidate else {
             return false;
         };
         self.catalogue
             .event(event)
             .is_some_and(|event| event.event == EventKind::Consistent)
-            && self.life.now.0.is_empty()
+            && self.run.active.0.is_empty()
             && self
-                .life
+                .run
                 .events
                 .iter()
                 .any(|(event, _)| *event == OverWhen::Consistent)
     }
 
     /// The position of a line with these candidates among the lines of a successful start.
-    pub(crate) fn startup_order(&self, candidates: &[Searched]) -> Option<u8> {
+    pub(crate) fn startup_order(&self, candidates: &[Candidate]) -> Option<u8> {
         let orders = candidates.iter().filter_map(|candidate| match *candidate {
-            Searched::Event(event, _) => self.catalogue.event(event)?.startup_order(),
+            Candidate::Event(event, _) => self.catalogue.event(event)?.startup_order(),
             _ => None,
         });
         orders.min()
@@ -46,13 +46,13 @@ impl Scanner<'_> {
         if let Some(id) = record
             .field("local-member-id")
             .filter(|id| id != "0" && id.len() <= 16)
-            && *self.life.member_id.get_or_insert_with(|| id.to_string()) != id
+            && *self.run.member_id.get_or_insert_with(|| id.to_string()) != id
         {
             return Some(OtherMember::Id(id.into_owned()));
         }
         let known = self.identity.name.as_ref()?;
         line.candidates.iter().find_map(|candidate| {
-            let Searched::Event(event, text) = *candidate else {
+            let Candidate::Event(event, text) = *candidate else {
                 return None;
             };
             let event = self
@@ -60,13 +60,13 @@ impl Scanner<'_> {
                 .event(event)
                 .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
             let name = captured(event.texts.get(text..=text)?, record).remove("name")?;
-            (shown(&name) != *known).then_some(OtherMember::Name)
+            (sanitize(&name) != *known).then_some(OtherMember::Name)
         })
     }
 
     /// Applies an event to the current run if `record` contains its text, and returns whether that
     /// explains the line.
-    pub(super) fn event(
+    pub(super) fn apply_event(
         &mut self,
         event: usize,
         text: usize,
@@ -89,64 +89,64 @@ impl Scanner<'_> {
             return false;
         }
         let number = line.number;
-        let said = captured(std::slice::from_ref(text), record);
-        let peer = said.get("peer").map(String::as_str);
-        self.bare_messages |= record.head.format == Format::Plain
+        let values = captured(std::slice::from_ref(text), record);
+        let peer = values.get("peer").map(String::as_str);
+        self.bare_messages |= record.header.format == Format::Plain
             && text.pattern.find_whole(&record.message, &mut |_, _| ())
-            && !line.meta.origin.is_second_hand()
+            && !line.meta.producer.is_second_hand()
             && event.event != EventKind::Datastore;
         match event.event {
             EventKind::Start => self.start(event.step, number, record),
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
-                    self.life.end(catalogue, OverWhen::Datastore, None);
+                    self.run.resolve(catalogue, OverWhen::Datastore, None);
                 }
-                self.life.end(catalogue, OverWhen::Ready, None);
-                self.life.become_ready(number, self.time);
+                self.run.resolve(catalogue, OverWhen::Ready, None);
+                self.run.become_ready(number, self.time);
             }
             EventKind::ClientWorks => {
-                self.life.end(catalogue, OverWhen::Ready, None);
-                self.life.work();
+                self.run.resolve(catalogue, OverWhen::Ready, None);
+                self.run.mark_working();
             }
             EventKind::Defragmented if has_freed_space(record) => {
-                self.life.end(catalogue, OverWhen::Defragmented, None)
+                self.run.resolve(catalogue, OverWhen::Defragmented, None)
             }
             EventKind::Consistent => {
-                self.life.end(catalogue, OverWhen::Consistent, None);
-                self.life.work();
+                self.run.resolve(catalogue, OverWhen::Consistent, None);
+                self.run.mark_working();
             }
             EventKind::Leader => {
-                self.life.end(catalogue, OverWhen::Leader, None);
-                self.life.work();
+                self.run.resolve(catalogue, OverWhen::Leader, None);
+                self.run.mark_working();
             }
             // A member that shuts down gives up its leader.
-            EventKind::Leaderless if self.life.summary.signal.is_none() => {
-                let tally = self.life.now.0.entry(catalogue.no_quorum);
+            EventKind::Leaderless if self.run.summary.signal.is_none() => {
+                let tally = self.run.active.0.entry(catalogue.no_quorum);
                 tally
                     .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
                     .add(line, self.time, 0, None);
             }
-            EventKind::Exit if !self.life.crashed() => {
-                self.terminal(number, record, &[], Writer::Supervisor)
+            EventKind::Exit if !self.run.crashed() => {
+                self.record_failure(number, record, &[], Writer::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
-                    self.life.connect(peer, self.time);
+                    self.run.connect(peer, self.time);
                 }
                 // If the ID was cut off, assume any peer. The prober reports those that are still down.
-                self.life.end(
+                self.run.resolve(
                     catalogue,
                     OverWhen::Peer,
                     peer.or((!record.truncated).then_some("")),
                 );
             }
-            EventKind::Disarmed => self.life.end(catalogue, OverWhen::Disarm, None),
-            EventKind::Shutdown if self.life.summary.signal.is_none() => {
-                let signal = said.get("signal").map_or("unknown", String::as_str);
-                self.life.summary.signal = Some(shown(signal));
-                self.life.summary.served_seconds = self
+            EventKind::Disarmed => self.run.resolve(catalogue, OverWhen::Disarm, None),
+            EventKind::Shutdown if self.run.summary.signal.is_none() => {
+                let signal = values.get("signal").map_or("unknown", String::as_str);
+                self.run.summary.signal = Some(sanitize(signal));
+                self.run.summary.served_seconds = self
                     .time
-                    .zip(self.life.ready_time)
+                    .zip(self.run.ready_time)
                     .map(|(now, ready)| now.duration_since(ready).as_secs());
             }
             _ => {}
@@ -160,12 +160,12 @@ impl Scanner<'_> {
                 ("data_dir", &mut identity.data_dir),
                 ("version", &mut identity.version),
             ] {
-                if let Some(value) = said.get(name) {
-                    *slot = Some(shown(value));
+                if let Some(value) = values.get(name) {
+                    *slot = Some(sanitize(value));
                 }
             }
-            if let Some(version) = said.get("version").and_then(|v| version_numbers(v)) {
-                self.life.version = Some(version);
+            if let Some(version) = values.get("version").and_then(|v| version_numbers(v)) {
+                self.run.version = Some(version);
             }
         }
         true
@@ -174,19 +174,19 @@ impl Scanner<'_> {
     /// Continues the start that is in progress, or begins a new run.
     fn start(&mut self, step: u8, number: u64, record: &Record<'_>) {
         self.is_hosted |= step == Event::HOST_STEP;
-        if !self.life.continues_with(step) {
+        if !self.run.continues_with(step) {
             if self.stats.starts == 0 {
                 self.first_step = step;
             }
             self.stats.starts += 1;
-            let mut old = std::mem::replace(&mut self.life, Life::new(self.stats.starts, number));
-            self.life.inherit_alarms(self.catalogue, &mut old);
+            let mut old = std::mem::replace(&mut self.run, Run::new(self.stats.starts, number));
+            self.run.inherit_alarms(self.catalogue, &mut old);
             if step == Event::HOST_STEP || !self.is_hosted {
-                self.life.start = Some(self.evidence(number, record));
+                self.run.start = Some(self.evidence(number, record));
             }
-            self.retire(old);
+            self.archive_run(old);
         }
-        self.life.step = step;
+        self.run.step = step;
     }
 }
 

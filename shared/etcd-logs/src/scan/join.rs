@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Joins and splits stretches of a log. Joining scanned stretches puts a log in time order without
+//! Joins and splits segments of a log. Joining scanned segments puts a log in time order without
 //! keeping its lines in memory.
 
-use super::life::Life;
+use super::run::Run;
 use super::scanner::Scanner;
 use crate::catalogue::Event;
 
@@ -15,35 +15,35 @@ impl Scanner<'_> {
 
     /// The ID of the member that wrote the last lines.
     pub(crate) fn member_id(&self) -> Option<&str> {
-        self.life
+        self.run
             .member_id
             .as_deref()
             .or(self.identity.member_id.as_deref())
     }
 
-    /// Adds the stretch that follows this one in time.
+    /// Adds the segment that follows this one in time.
     pub(crate) fn append(&mut self, mut later: Self) {
         if let Some(opening) = later.opening {
-            self.life.continue_with(self.catalogue, opening);
-            let same_start = self.life.continues_with(later.first_step);
+            self.run.continue_with(self.catalogue, opening);
+            let same_start = self.run.continues_with(later.first_step);
             if self.stats.starts == 0 {
                 self.first_step = later.first_step;
             }
             self.stats.starts -= u64::from(same_start);
-            later.life.summary.number += self.stats.starts;
-            let mut old = std::mem::replace(&mut self.life, later.life);
-            self.life.inherit_alarms(self.catalogue, &mut old);
+            later.run.summary.number += self.stats.starts;
+            let mut old = std::mem::replace(&mut self.run, later.run);
+            self.run.inherit_alarms(self.catalogue, &mut old);
             if !same_start {
-                self.retire(old);
+                self.archive_run(old);
             }
             if let Some(mut previous) = later.previous {
                 previous.summary.number += self.stats.starts;
-                self.history.absorb_life(self.previous.replace(previous));
+                self.history.absorb_run(self.previous.replace(previous));
             }
             self.history.absorb(later.history);
             self.restarts.append(later.restarts);
         } else {
-            self.life.continue_with(self.catalogue, later.life);
+            self.run.continue_with(self.catalogue, later.run);
         }
 
         let (stats, more) = (&mut self.stats, later.stats);
@@ -81,22 +81,22 @@ impl Scanner<'_> {
     /// start, so only then does the start turn out to be another member's.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty();
-        if !self.life.continues_with(Event::NAME_STEP) {
+        if !self.run.continues_with(Event::NAME_STEP) {
             return other;
         }
-        self.stats.crashes -= u64::from(self.previous.as_ref().is_some_and(Life::crashed));
+        self.stats.crashes -= u64::from(self.previous.as_ref().is_some_and(Run::crashed));
         if let Some(previous) = &self.previous {
             self.restarts.remove(previous);
         }
         let before = self.previous.take().or_else(|| self.opening.take());
-        other.life = std::mem::replace(&mut self.life, before.unwrap_or_default());
-        self.life.inherit_alarms(self.catalogue, &mut other.life);
+        other.run = std::mem::replace(&mut self.run, before.unwrap_or_default());
+        self.run.inherit_alarms(self.catalogue, &mut other.run);
         self.stats.starts -= 1;
         // The other member's times must not make this member's findings look old.
-        self.stats.last_time = self.life.now.last_time().or(self.stats.last_time);
-        other.life.summary.number = 1;
+        self.stats.last_time = self.run.active.last_time().or(self.stats.last_time);
+        other.run.summary.number = 1;
         other.stats.starts = 1;
-        other.opening = Some(Life::default());
+        other.opening = Some(Run::default());
         other
     }
 }

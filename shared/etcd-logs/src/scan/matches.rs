@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::catalogue::{Catalogue, Signature, Text, TextKind};
 use crate::format::Record;
-use crate::line::{Format, LogLine, prefix};
+use crate::line::{Format, LogLine, truncate};
 use crate::matching::Capture;
 use crate::wrapper::unwrap_line;
 
@@ -57,7 +57,7 @@ fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
             .texts()
             .any(|place| words.iter().any(|word| place.contains(word.as_str())))
     };
-    text.fatal_only && !record.head.is_terminal()
+    text.fatal_only && !record.header.is_fatal()
         || text.when_error.as_ref().is_some_and(|needed| {
             record
                 .field("error")
@@ -69,7 +69,7 @@ fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
 
 /// Whether a zap record that lost its start or its tabs has `text` as its message. This is not used
 /// for events, because the errors in such a log may be unreadable and it must not look healthy.
-pub(super) fn find_in_remains(text: &Text, record: &Record<'_>) -> bool {
+pub(super) fn find_in_fragment(text: &Text, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
         let piece = piece.rsplit_once(".go:").map_or(piece, |(_, after)| {
             after.trim_start_matches(|c: char| c.is_ascii_digit())
@@ -77,7 +77,7 @@ pub(super) fn find_in_remains(text: &Text, record: &Record<'_>) -> bool {
         text.pattern.find_whole(piece.trim(), &mut |_, _| ())
     };
     text.kind == TextKind::ZapMsg
-        && record.head.format == Format::Plain
+        && record.header.format == Format::Plain
         && record.message.contains(".go:")
         && (text.when_error.iter()).all(|error| record.message.contains(error.as_str()))
         && !is_excluded(text, record)
@@ -100,7 +100,7 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
             text.pattern.find(place, capture)
         }
     };
-    match (text.kind, record.head.format) {
+    match (text.kind, record.header.format) {
         (_, Format::GoTrace) => false,
         (TextKind::Any | TextKind::Os, _) => record.texts().any(|place| is_in(&place)),
         // A panic repeats zap's message.
@@ -115,8 +115,8 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
 impl Catalogue {
     /// Returns the signature and index of every text that matches `line`, including wrapper texts.
     pub fn texts_in(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
-        let peeled = unwrap_line(&line.raw);
-        let record = Record::parse(&peeled.text, peeled.meta.head);
+        let unwrapped = unwrap_line(&line.raw);
+        let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
         self.signatures()
             .iter()
             .flat_map(|signature| {
@@ -136,7 +136,7 @@ impl Catalogue {
 pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&'p str, String> {
     let mut all = BTreeMap::new();
     let mut keep = |name, value: &str| {
-        all.insert(name, prefix(value, VALUE_BYTES).to_owned());
+        all.insert(name, truncate(value, VALUE_BYTES).to_owned());
     };
     for (name, fields) in FIELDS {
         if let Some(value) = fields.iter().find_map(|field| record.field(field)) {

@@ -4,18 +4,16 @@
 
 mod crash_site;
 mod event;
-mod found;
 mod join;
-mod life;
 mod matches;
 mod restarts;
+mod run;
 mod scanner;
+mod signatures;
 mod tally;
 mod types;
 
 pub(crate) use crash_site::crash_site;
 pub(crate) use scanner::{OtherMember, Scanner};
 pub(crate) use types::Line;
-pub use types::{
-    Evidence, Hit, Identity, LifeSummary, LogStats, PanicSeen, Scan, Terminal, Writer,
-};
+pub use types::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};

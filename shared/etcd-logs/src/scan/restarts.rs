@@ -6,23 +6,23 @@ use std::collections::VecDeque;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::life::Life;
+use super::run::Run;
 use super::types::{Evidence, Hit};
 use crate::catalogue::RESTART_LOOP;
 
 /// The kubelet waits up to five minutes before a restart, and kubeadm's startup probe takes four.
 const LONGEST_GAP: SignedDuration = SignedDuration::from_mins(10);
 /// The number of recent starts that are kept.
-const KEPT: usize = 32;
+const MAX_STARTS: usize = 32;
 
 /// The last starts of the process, oldest first, and whether each became ready.
 #[derive(Debug, Default)]
 pub(super) struct Restarts(VecDeque<(Evidence, bool)>);
 
 impl Restarts {
-    pub(super) fn add(&mut self, life: &Life) {
-        let ready = life.summary.ready_line.is_some();
-        match (&life.start, self.0.back_mut()) {
+    pub(super) fn add(&mut self, run: &Run) {
+        let ready = run.summary.ready_line.is_some();
+        match (&run.start, self.0.back_mut()) {
             (Some(start), _) => self.push((start.clone(), ready)),
             // k3s starts etcd twice in one process, and the second start decides.
             (None, Some((_, was_ready))) => *was_ready = ready,
@@ -31,8 +31,8 @@ impl Restarts {
     }
 
     /// Undoes `add`.
-    pub(super) fn remove(&mut self, life: &Life) {
-        if life.start.is_some() {
+    pub(super) fn remove(&mut self, run: &Run) {
+        if run.start.is_some() {
             self.0.pop_back();
         }
     }
@@ -42,7 +42,7 @@ impl Restarts {
     }
 
     fn push(&mut self, start: (Evidence, bool)) {
-        if self.0.len() == KEPT {
+        if self.0.len() == MAX_STARTS {
             self.0.pop_front();
         }
         self.0.push_back(start);

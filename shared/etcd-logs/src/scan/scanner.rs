@@ -3,18 +3,18 @@
 use jiff::Timestamp;
 
 use super::crash_site;
-use super::life::Life;
 use super::restarts::Restarts;
+use super::run::Run;
 use super::tally::Tallies;
-use super::types::{Found, Identity, Line, LogStats, Scan};
-use crate::catalogue::{Catalogue, Platform, Searched, Severity};
+use super::types::{Identity, Line, LogStats, Scan, SignatureMatch};
+use crate::catalogue::{Candidate, Catalogue, Platform, Severity};
 use crate::error::LogError;
 use crate::format::{Record, is_source_location};
-use crate::line::{Format, Level, prefix, shown};
-use crate::wrapper::{Joiner, Origin, unwrap_line};
+use crate::line::{Format, Level, sanitize, truncate};
+use crate::wrapper::{Joiner, Producer, unwrap_line};
 
 /// The number of stack frames that are kept for each panic.
-const FUNCTIONS: usize = 8;
+const MAX_FUNCTIONS: usize = 8;
 /// This many unknown warnings about failures count as an unknown error.
 const REPEATED_WARNINGS: u64 = 5;
 /// Routine messages that only a member with a leader writes. They make up most of a quiet log, so
@@ -39,16 +39,16 @@ impl Catalogue {
         for raw in lines {
             number += 1;
             bytes += raw.len() as u64 + 1;
-            let peeled = unwrap_line(raw);
-            let whole = if joiner.concerns(&peeled) {
-                joiner.join(raw, peeled)
+            let unwrapped = unwrap_line(raw);
+            let whole = if joiner.needs_joining(&unwrapped) {
+                joiner.join(raw, unwrapped)
             } else {
-                Some(peeled)
+                Some(unwrapped)
             };
             // A live check gets the exit status from the supervisor itself.
             if let Some(line) = whole.filter(|line| {
                 !line.meta.is_foreign()
-                    && line.meta.origin != Origin::Supervisor
+                    && line.meta.producer != Producer::Supervisor
                     && !line.text.is_empty()
             }) {
                 scanner.take(
@@ -77,20 +77,20 @@ pub(crate) enum OtherMember {
     Id(String),
 }
 
-/// Follows one member through a chronological stretch of its log.
+/// Follows one member through a chronological segment of its log.
 pub(crate) struct Scanner<'c> {
     pub(super) catalogue: &'c Catalogue,
     /// The file name for evidence, if there are several files.
     pub(super) file: Option<String>,
     pub(crate) stats: LogStats,
     pub(crate) identity: Identity,
-    /// The lines before the first start. They may continue a run from an earlier stretch.
-    pub(super) opening: Option<Life>,
+    /// The lines before the first start. They may continue a run from an earlier segment.
+    pub(super) opening: Option<Run>,
     /// The step of the first start line.
     pub(super) first_step: u8,
     pub(super) history: Tallies,
-    pub(super) previous: Option<Life>,
-    pub(super) life: Life,
+    pub(super) previous: Option<Run>,
+    pub(super) run: Run,
     pub(super) restarts: Restarts,
     /// Whether the log shows the starts of k3s or RKE2, which then count instead of etcd's.
     pub(super) is_hosted: bool,
@@ -105,7 +105,7 @@ pub(crate) struct Scanner<'c> {
     /// The functions of a crash are being collected.
     pub(super) tracing: bool,
     /// Reused for each line.
-    pub(super) found: Vec<Found>,
+    pub(super) found: Vec<SignatureMatch>,
 }
 
 impl<'c> Scanner<'c> {
@@ -119,7 +119,7 @@ impl<'c> Scanner<'c> {
             first_step: 0,
             history: Tallies::default(),
             previous: None,
-            life: Life::new(0, 1),
+            run: Run::new(0, 1),
             restarts: Restarts::default(),
             is_hosted: false,
             time: None,
@@ -134,12 +134,12 @@ impl<'c> Scanner<'c> {
     /// Takes the next line. With `check_writer`, a line of another member is rejected instead.
     #[inline]
     pub(crate) fn take(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
-        let head = &line.meta.head;
-        let is_complete = match head.format {
+        let header = &line.meta.header;
+        let is_complete = match header.format {
             Format::ZapJson => line.text.ends_with('}'),
             format => format.is_structured() && !line.meta.truncated,
         };
-        let is_routine = head.level.is_some_and(|level| level < Level::Warning);
+        let is_routine = header.level.is_some_and(|level| level < Level::Warning);
         if is_complete
             && is_routine
             && line
@@ -149,9 +149,9 @@ impl<'c> Scanner<'c> {
         {
             self.note_line(line);
             self.stats.recognized_lines += 1;
-            self.life.terminal_closed = true;
-            let life = &self.life.summary;
-            if !life.works || life.unmatched_error.is_some() || life.unmatched_warnings > 0 {
+            self.run.continued_after_failure = true;
+            let run = &self.run.summary;
+            if !run.works || run.unmatched_error.is_some() || run.unmatched_warnings > 0 {
                 self.look_for_work(line.text);
             }
             return None;
@@ -162,100 +162,103 @@ impl<'c> Scanner<'c> {
     #[cold]
     fn look_for_work(&mut self, text: &str) {
         if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
-            self.life.work();
+            self.run.mark_working();
         }
     }
 
     fn examine(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
-        let record = Record::parse(line.text, line.meta.head);
+        let record = Record::parse(line.text, line.meta.header);
         if let Some(other) = self.other_member(line, &record)
             && check_writer
         {
             return Some(other);
         }
         self.note_line(line);
-        let origin = line.meta.origin;
-        if matches!(origin, Origin::Rancher | Origin::RancherExit) {
+        let producer = line.meta.producer;
+        if matches!(producer, Producer::Rancher | Producer::RancherExit) {
             self.stats.platform = Some(Platform::Rancher);
         }
         let mut matched = false;
-        if record.head.format == Format::GoTrace {
+        if record.header.format == Format::GoTrace {
             self.trace(line.text);
         } else {
             for candidate in line.candidates {
-                if let Searched::Event(event, text) = *candidate {
-                    matched |= self.event(event, text, line, &record);
+                if let Candidate::Event(event, text) = *candidate {
+                    matched |= self.apply_event(event, text, line, &record);
                 }
             }
-            self.life.summary.last_line = line.number;
-            matched |= self.signatures(line, &record);
+            self.run.summary.last_line = line.number;
+            matched |= self.match_signatures(line, &record);
         }
         let recognized = matched
-            || match record.head.format {
+            || match record.header.format {
                 Format::Plain => {
-                    let is_known =
-                        self.bare_messages || origin == Origin::Etcd || origin.is_second_hand();
+                    let is_known = self.bare_messages
+                        || producer == Producer::Etcd
+                        || producer.is_second_hand();
                     is_known && !line.text.starts_with('{')
                 }
                 // Many programs write a date followed by text.
-                Format::GoLog => record.head.level.is_some() || record.message.starts_with("http"),
+                Format::GoLog => {
+                    record.header.level.is_some() || record.message.starts_with("http")
+                }
                 _ => !record.message.is_empty(),
             };
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
-        let is_second_hand = if record.head.format == Format::Plain {
+        let is_second_hand = if record.header.format == Format::Plain {
             self.examine_plain(line, matched)
         } else {
             // etcd's client library writes this in the format of the server.
             record.message.starts_with("retrying of ")
         };
         self.stats.second_hand_lines += u64::from(recognized && is_second_hand);
-        let is_unexplained = !matched && self.life.summary.signal.is_none();
+        let is_unexplained = !matched && self.run.summary.signal.is_none();
         if is_unexplained {
-            self.note_unexplained(&record, origin);
+            self.note_unexplained(&record, producer);
         }
         // `systemctl status` replaces the middle of a long line with dots.
         let is_ellipsized = is_unexplained
-            && record.head.level >= Some(Level::Warning)
+            && record.header.level >= Some(Level::Warning)
             && record
                 .message
                 .split_once("...")
                 .is_some_and(|(_, after)| after.starts_with(|c| c != ' '));
         if record.truncated || line.meta.truncated || is_ellipsized {
             self.stats.cut_lines += 1;
-            let may_be_trouble = record
-                .head
+            let may_be_problem = record
+                .header
                 .level
                 .is_none_or(|level| level >= Level::Warning)
-                && record.head.format != Format::GoTrace;
-            if may_be_trouble && is_unexplained {
-                self.life.summary.unreadable_warnings += 1;
+                && record.header.format != Format::GoTrace;
+            if may_be_problem && is_unexplained {
+                self.run.summary.unreadable_warnings += 1;
             }
         }
         None
     }
 
     /// Keeps what a line that matched nothing may say about a problem.
-    fn note_unexplained(&mut self, record: &Record<'_>, origin: Origin) {
-        let life = &mut self.life.summary;
-        let is_error = match record.head.level {
-            Some(Level::Warning) if record.field("error").is_some_and(|e| !is_hang_up(&e)) => {
-                life.unmatched_warnings += 1;
-                life.unmatched_warnings >= REPEATED_WARNINGS
+    fn note_unexplained(&mut self, record: &Record<'_>, producer: Producer) {
+        let run = &mut self.run.summary;
+        let is_error = match record.header.level {
+            Some(Level::Warning) if record.field("error").is_some_and(|e| !is_disconnect(&e)) => {
+                run.unmatched_warnings += 1;
+                run.unmatched_warnings >= REPEATED_WARNINGS
             }
             level => level >= Some(Level::Error),
         };
         if is_error {
-            life.unmatched_error = Some(record.summary());
-        } else if origin == Origin::Etcd && record.head.format == Format::Plain {
+            run.unmatched_error = Some(record.summary());
+        } else if producer == Producer::Etcd && record.header.format == Format::Plain {
             self.bare_message.0 = self.stats.lines;
-            prefix(&record.message, 1024).clone_into(&mut self.bare_message.1);
+            truncate(&record.message, 1024).clone_into(&mut self.bare_message.1);
         }
     }
 
     /// Returns whether another program than etcd wrote a line that has no log format.
     fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
-        let is_second_hand = line.meta.origin.is_second_hand()
+        let is_second_hand = line.meta.producer.is_second_hand()
             || matched && !self.bare_messages && !line.text.contains(".go:");
         if !is_second_hand {
             self.look_for_work(line.text);
@@ -271,17 +274,17 @@ impl<'c> Scanner<'c> {
         self.time = meta.time();
         if meta.wrapper.is_some() {
             stats.wrapper = stats.wrapper.or(meta.wrapper);
-            if meta.head.time.is_some() {
+            if meta.header.time.is_some() {
                 self.collected_later =
                     meta.wrapper_time.is_some() && self.time != meta.wrapper_time;
             } else if self.collected_later {
                 self.time = None;
             }
         }
-        if meta.head.format.is_structured() {
+        if meta.header.format.is_structured() {
             self.tracing = false;
             if stats.format.is_none() {
-                stats.format = Some(meta.head.format);
+                stats.format = Some(meta.header.format);
                 stats.first_time = stats.first_time.filter(|_| !self.collected_later);
             }
         }
@@ -293,81 +296,81 @@ impl<'c> Scanner<'c> {
 
     /// Collects the functions of the goroutine that crashed.
     fn trace(&mut self, text: &str) {
-        let Some(panic) = self.life.panics.last_mut().filter(|_| self.tracing) else {
+        let Some(panic) = self.run.panics.last_mut().filter(|_| self.tracing) else {
             return;
         };
         if text.starts_with("goroutine ") {
             self.tracing = panic.functions.is_empty();
-        } else if !is_source_location(text) && panic.functions.len() < FUNCTIONS {
+        } else if !is_source_location(text) && panic.functions.len() < MAX_FUNCTIONS {
             let name = match text.strip_prefix("created by ") {
                 Some(creator) => creator.split(' ').next(),
                 None => text.rsplit_once('(').map(|(name, _)| name),
             };
-            panic.functions.extend(name.map(shown));
+            panic.functions.extend(name.map(sanitize));
         }
     }
 
     /// Stores a finished run as the previous run, and merges the one before it into the history.
-    pub(super) fn retire(&mut self, life: Life) {
-        if life.summary.number == 0 {
-            self.opening = Some(life);
+    pub(super) fn archive_run(&mut self, run: Run) {
+        if run.summary.number == 0 {
+            self.opening = Some(run);
         } else {
-            self.stats.crashes += u64::from(life.crashed());
-            self.restarts.add(&life);
-            self.history.absorb_life(self.previous.replace(life));
+            self.stats.crashes += u64::from(run.crashed());
+            self.restarts.add(&run);
+            self.history.absorb_run(self.previous.replace(run));
         }
     }
 
     pub(crate) fn finish(mut self) -> Scan {
         let catalogue = self.catalogue;
-        self.stats.crashes += u64::from(self.life.crashed())
-            + u64::from(self.opening.as_ref().is_some_and(Life::crashed));
+        self.stats.crashes += u64::from(self.run.crashed())
+            + u64::from(self.opening.as_ref().is_some_and(Run::crashed));
         if self.stats.starts == 1 {
             self.previous = self.opening.take();
         }
         // If the log ends early in another start, the run before it explains the restart.
-        let undecided = !self.life.has_outcome()
+        let undecided = !self.run.has_outcome()
             && self
-                .life
-                .now
+                .run
+                .active
                 .numbers()
                 .filter_map(|number| catalogue.signatures().get(number))
                 .all(|s| s.persists || s.is_alarm() || s.severity < Severity::Warning);
-        let crashed = self.previous.take_if(|life| undecided && life.crashed());
+        let crashed = self.previous.take_if(|run| undecided && run.crashed());
         let restarting = crashed.is_some();
-        self.restarts.add(&self.life);
-        let mut life = match crashed {
+        self.restarts.add(&self.run);
+        let mut run = match crashed {
             Some(mut crashed) => {
                 crashed.events.clear();
-                crashed.inherit_alarms(catalogue, &mut self.life);
+                crashed.inherit_alarms(catalogue, &mut self.run);
                 crashed
             }
-            None => self.life,
+            None => self.run,
         };
-        let is_serving = life.summary.ready_line.is_some() && life.summary.signal.is_none();
+        let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
         let restart_loop = self
             .restarts
             .current_loop(self.stats.last_time, is_serving)
-            .filter(|_| !life.crashed());
-        let terminal = life.summary.terminal.as_mut();
-        let crash = terminal.and_then(|terminal| crash_site::explain(terminal, &life.panics));
+            .filter(|_| !run.crashed());
+        let failure = run.summary.failure.as_mut();
+        let crash = failure.and_then(|failure| crash_site::explain(failure, &run.panics));
         let mut earlier = Tallies::default();
-        earlier.absorb_life(self.opening);
+        earlier.absorb_run(self.opening);
         earlier.absorb(self.history);
-        earlier.absorb_life(self.previous);
+        earlier.absorb_run(self.previous);
         // Every start and every election begins without a leader, so that is not worth listing.
         earlier.0.remove(&catalogue.no_quorum);
-        life.over.0.remove(&catalogue.no_quorum);
+        run.resolved.0.remove(&catalogue.no_quorum);
         Scan {
-            life: life.summary,
+            run: run.summary,
             hits: restart_loop
                 .into_iter()
                 .chain(crash)
-                .chain(life.now.hits(catalogue, false))
-                .chain(life.over.hits(catalogue, true))
+                .chain(run.active.hits(catalogue, false))
+                .chain(run.resolved.hits(catalogue, true))
                 .collect(),
             earlier: earlier.hits(catalogue, true).collect(),
-            panics: life.panics,
+            panics: run.panics,
             identity: self.identity,
             restarting,
             stats: self.stats,
@@ -376,7 +379,7 @@ impl<'c> Scanner<'c> {
 }
 
 /// Whether an error only says that the other side left, as clients and probes do all the time.
-fn is_hang_up(error: &str) -> bool {
+fn is_disconnect(error: &str) -> bool {
     [
         "cancel",
         "CANCEL",

@@ -7,13 +7,13 @@ use jiff::Timestamp;
 use super::matches::captured;
 use super::types::{Evidence, Hit, Line};
 use crate::catalogue::Catalogue;
-use crate::format::{Head, Record};
-use crate::line::{prefix, shown};
+use crate::format::{Header, Record};
+use crate::line::{sanitize, truncate};
 
 /// Peers kept per signature.
-pub(super) const PEERS: usize = 32;
+pub(super) const MAX_PEERS: usize = 32;
 /// Times kept per signature.
-const RECENT: usize = 8;
+const RECENT_TIMES: usize = 8;
 /// Bytes kept of a line.
 const SAMPLE_BYTES: usize = 8 * 1024;
 
@@ -24,13 +24,13 @@ struct Sample {
     file: Option<String>,
     number: u64,
     time: Option<Timestamp>,
-    head: Head,
+    header: Header,
     text: String,
 }
 
 impl Sample {
     fn record(&self) -> Record<'_> {
-        Record::parse(&self.text, self.head)
+        Record::parse(&self.text, self.header)
     }
 
     fn evidence(&self) -> Evidence {
@@ -65,8 +65,8 @@ impl Tally {
                 file,
                 number: line.number,
                 time,
-                head: line.meta.head,
-                text: prefix(line.text, SAMPLE_BYTES).to_owned(),
+                header: line.meta.header,
+                text: truncate(line.text, SAMPLE_BYTES).to_owned(),
             },
             latest: Vec::new(),
             peers: BTreeSet::new(),
@@ -92,8 +92,8 @@ impl Tally {
             self.keep(text, self.first.clone());
         }
         if let Some((_, sample)) = self.latest.last_mut() {
-            (sample.number, sample.time, sample.head) = (line.number, time, line.meta.head);
-            prefix(line.text, SAMPLE_BYTES).clone_into(&mut sample.text);
+            (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
+            truncate(line.text, SAMPLE_BYTES).clone_into(&mut sample.text);
         }
         match peer {
             Some(peer) => self.note_peer(peer),
@@ -107,15 +107,15 @@ impl Tally {
     }
 
     pub(super) fn note_time(&mut self, time: Timestamp) {
-        if self.recent.len() == RECENT {
+        if self.recent.len() == RECENT_TIMES {
             self.recent.pop_front();
         }
         self.recent.push_back(time);
     }
 
     fn note_peer(&mut self, peer: &str) {
-        if self.peers.len() < PEERS && !self.peers.contains(peer) {
-            self.peers.insert(shown(peer));
+        if self.peers.len() < MAX_PEERS && !self.peers.contains(peer) {
+            self.peers.insert(sanitize(peer));
         }
     }
 
@@ -147,7 +147,7 @@ impl Tally {
             first: self.first.evidence(),
             last: self.latest.last()?.1.evidence(),
             captured: values
-                .map(|(name, value)| (name.to_owned(), shown(&value)))
+                .map(|(name, value)| (name.to_owned(), sanitize(&value)))
                 .collect(),
             peers: self.peers.into_iter().collect(),
             together_with: self

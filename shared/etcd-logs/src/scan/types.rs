@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{Platform, Searched};
-use crate::line::{Format, Wrapper, shown};
+use crate::catalogue::{Candidate, Platform};
+use crate::line::{Format, Wrapper, sanitize};
 use crate::wrapper::Meta;
 
 /// A log line that supports a finding.
@@ -77,7 +77,7 @@ pub enum Writer {
 
 /// An abnormal exit of the process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Terminal {
+pub struct Failure {
     /// The fatal line.
     pub evidence: Evidence,
     /// The line's `error` field. If systemd wrote the line, this is etcd's last message.
@@ -94,7 +94,7 @@ pub struct Terminal {
 
 /// One run of the process, from its first lines to its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct LifeSummary {
+pub struct RunSummary {
     /// The number of the run, from 1. It is 0 if the log begins after the start.
     pub number: u64,
     pub first_line: u64,
@@ -116,7 +116,7 @@ pub struct LifeSummary {
     /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
     pub alarm_unconfirmed: bool,
     /// Set if the process exited abnormally.
-    pub terminal: Option<Terminal>,
+    pub failure: Option<Failure>,
 }
 
 /// What the log shows about the member that wrote it.
@@ -138,14 +138,14 @@ pub struct Identity {
 impl Identity {
     pub(super) fn note_foreign_cluster(&mut self, id: &String) {
         if self.foreign_cluster_ids.len() < 8 && !self.foreign_cluster_ids.contains(id) {
-            self.foreign_cluster_ids.push(shown(id));
+            self.foreign_cluster_ids.push(sanitize(id));
         }
     }
 }
 
 /// A Go crash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct PanicSeen {
+pub struct PanicTrace {
     /// The first line of the crash.
     pub evidence: Evidence,
     /// Up to eight functions of the goroutine that crashed, innermost first.
@@ -187,13 +187,13 @@ pub struct LogStats {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Scan {
     /// The run to diagnose. It is the last run, or the previous one if the last has only just started.
-    pub life: LifeSummary,
+    pub run: RunSummary,
     /// The signatures in that run, including resolved ones.
     pub hits: Vec<Hit>,
     /// The signatures in earlier runs.
     pub earlier: Vec<Hit>,
     /// Up to four panics of that run.
-    pub panics: Vec<PanicSeen>,
+    pub panics: Vec<PanicTrace>,
     pub identity: Identity,
     /// Whether the log ends in the first lines of a further start.
     pub restarting: bool,
@@ -207,11 +207,11 @@ pub(crate) struct Line<'l> {
     pub(crate) text: &'l str,
     pub(crate) meta: &'l Meta,
     /// The texts whose literals occur in it.
-    pub(crate) candidates: &'l [Searched],
+    pub(crate) candidates: &'l [Candidate],
 }
 
 /// A signature found in a line.
-pub(super) struct Found {
+pub(super) struct SignatureMatch {
     pub(super) signature: usize,
     pub(super) text: usize,
     pub(super) wrapper: bool,

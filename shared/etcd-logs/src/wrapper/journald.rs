@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::{Origin, Peeled, label_of};
+use super::{Producer, Unwrapped, label_of};
 use crate::format::{rfc3339, time_of_day};
-use crate::line::{Wrapper, prefix};
+use crate::line::{Wrapper, truncate};
 
 /// `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it. The
 /// date is skipped, so its language does not matter.
-pub(super) fn peel(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn with_time(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
     let mut next = || {
         let text = rest.trim_ascii_start();
@@ -28,12 +28,12 @@ pub(super) fn peel(line: &str) -> Option<Peeled<'_>> {
             stamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
         if let Some(program) = program(word, is_syslog) {
             let text = text.strip_prefix(' ').unwrap_or(text);
-            let mut peeled = Peeled::new(Wrapper::Journald, text);
-            peeled.label = host.into();
-            peeled.meta.wrapper_time = rfc3339(stamp);
-            peeled.meta.clock = Some(clock);
-            peeled.meta.origin = origin_of(program, text);
-            return Some(peeled);
+            let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
+            unwrapped.label = host.into();
+            unwrapped.meta.wrapper_time = rfc3339(stamp);
+            unwrapped.meta.clock = Some(clock);
+            unwrapped.meta.producer = producer_of(program, text);
+            return Some(unwrapped);
         }
         if word.contains([':', '[', '/']) {
             return None;
@@ -44,8 +44,8 @@ pub(super) fn peel(line: &str) -> Option<Peeled<'_>> {
 }
 
 /// `<host> etcd[<pid>]: <line>`, which is what remains when someone removes the time.
-pub(super) fn without_time(line: &str) -> Option<Peeled<'_>> {
-    let (before, _) = prefix(line, 100).split_once("]: ")?;
+pub(super) fn without_time(line: &str) -> Option<Unwrapped<'_>> {
+    let (before, _) = truncate(line, 100).split_once("]: ")?;
     let text = &line[before.len() + "]: ".len()..];
     let (before, pid) = before.rsplit_once('[')?;
     let (before, program) = before.rsplit_once(' ').unwrap_or(("", before));
@@ -53,10 +53,10 @@ pub(super) fn without_time(line: &str) -> Option<Peeled<'_>> {
     if !is_tag || before.matches(' ').count() > 1 {
         return None;
     }
-    let mut peeled = Peeled::new(Wrapper::Journald, text);
-    peeled.label = label_of(before).into();
-    peeled.meta.origin = origin_of(program, text);
-    Some(peeled)
+    let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
+    unwrapped.label = label_of(before).into();
+    unwrapped.meta.producer = producer_of(program, text);
+    Some(unwrapped)
 }
 
 /// The seconds in `07:32:27`, an ISO time, `1795332763.650000` or `[ 12.650000]`.
@@ -87,12 +87,12 @@ fn program(word: &str, is_syslog: bool) -> Option<&str> {
 }
 
 /// Whether a journal entry of `program` concerns etcd.
-pub(crate) fn origin_of(program: &str, text: &str) -> Origin {
+pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {
-        "etcd" => Origin::Etcd,
+        "etcd" => Producer::Etcd,
         "kernel" if has(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
-            Origin::Unknown
+            Producer::Unknown
         }
         "systemd" | "init.scope"
             if has(&[
@@ -103,27 +103,27 @@ pub(crate) fn origin_of(program: &str, text: &str) -> Origin {
             ]) =>
         {
             if has(&["oom", "OOM"]) {
-                Origin::Unknown
+                Producer::Unknown
             } else if has(&[
                 "ain process exited",
                 "Failed with result",
                 "Deactivated",
                 "Succeeded",
             ]) {
-                Origin::Supervisor
+                Producer::Supervisor
             } else {
-                Origin::Foreign
+                Producer::Foreign
             }
         }
-        "kubelet" if has(&["container=etcd "]) => Origin::Client,
-        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Origin::Foreign,
+        "kubelet" if has(&["container=etcd "]) => Producer::Client,
+        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Producer::Foreign,
         // These embed etcd or pass its output on.
         "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {
-            Origin::Unknown
+            Producer::Unknown
         }
-        _ if program.contains("etcd") => Origin::Etcd,
+        _ if program.contains("etcd") => Producer::Etcd,
         // Docker's journald driver uses the container ID.
-        _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Origin::Unknown,
-        _ => Origin::Unrelated,
+        _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Producer::Unknown,
+        _ => Producer::Unrelated,
     }
 }

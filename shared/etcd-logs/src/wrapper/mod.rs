@@ -4,10 +4,10 @@
 //! or a split line) are parsed. Any other prefix is skipped by searching for the record.
 
 mod journald;
-mod peel;
 mod prefix;
 mod runtime;
+mod unwrap;
 
-pub(crate) use journald::origin_of;
-pub(crate) use peel::{Joiner, Meta, Origin, Peeled, unwrap_line};
+pub(crate) use journald::producer_of;
 pub(crate) use prefix::{label_of, log_stem};
+pub(crate) use unwrap::{Joiner, Meta, Producer, Unwrapped, unwrap_line};

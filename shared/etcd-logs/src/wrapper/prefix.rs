@@ -5,16 +5,16 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use super::{Peeled, runtime};
+use super::{Unwrapped, runtime};
 use crate::format::json::{split_string, unescape};
-use crate::format::{Head, rfc3339, time_of_day};
-use crate::line::{Wrapper, prefix};
+use crate::format::{Header, rfc3339, time_of_day};
+use crate::line::{Wrapper, truncate};
 
 /// How far into a line a record may start.
 const PREFIX_BYTES: usize = 1024;
 
 /// `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
-pub(super) fn named(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn named(line: &str) -> Option<Unwrapped<'_>> {
     let (first, rest) = line.split_once(' ')?;
     let (name, text) = match first.strip_prefix("[pod/") {
         Some(path) => (path.split_once('/')?.0, rest),
@@ -23,22 +23,22 @@ pub(super) fn named(line: &str) -> Option<Peeled<'_>> {
         }
         None => return None,
     };
-    Some(Peeled {
+    Some(Unwrapped {
         label: name.into(),
-        ..Peeled::new(Wrapper::Prefix, text)
+        ..Unwrapped::new(Wrapper::Prefix, text)
     })
 }
 
 /// The time that `--timestamps` adds.
-pub(super) fn timestamp(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn timestamp(line: &str) -> Option<Unwrapped<'_>> {
     let (time, text) = line.split_once(' ')?;
-    let mut peeled = Peeled::new(Wrapper::Prefix, text);
-    peeled.meta.wrapper_time = Some(rfc3339(time)?);
-    Some(peeled)
+    let mut unwrapped = Unwrapped::new(Wrapper::Prefix, text);
+    unwrapped.meta.wrapper_time = Some(rfc3339(time)?);
+    Some(unwrapped)
 }
 
 /// Any text in front of something that starts like a record or a wrapper.
-pub(super) fn any(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn any(line: &str) -> Option<Unwrapped<'_>> {
     if ["{\"", "[{", "[\""]
         .iter()
         .any(|json| line.starts_with(json))
@@ -46,7 +46,7 @@ pub(super) fn any(line: &str) -> Option<Peeled<'_>> {
         return None;
     }
     let mut in_word = false;
-    for (at, c) in prefix(line, PREFIX_BYTES).char_indices() {
+    for (at, c) in truncate(line, PREFIX_BYTES).char_indices() {
         let was_in_word = std::mem::replace(&mut in_word, c.is_alphanumeric());
         if was_in_word && in_word || c == ' ' {
             continue;
@@ -61,10 +61,10 @@ pub(super) fn any(line: &str) -> Option<Peeled<'_>> {
         } else {
             continue;
         };
-        return Some(Peeled {
+        return Some(Unwrapped {
             label: label_of(before).into(),
             prefix_words: before.split_ascii_whitespace().count(),
-            ..Peeled::new(Wrapper::Prefix, text)
+            ..Unwrapped::new(Wrapper::Prefix, text)
         });
     }
     None
@@ -75,18 +75,18 @@ fn starts_record(text: &str) -> bool {
         text.starts_with("{\"")
             && ["\"log\"", "\"message\"", "\"msg\"", "_lines\""]
                 .iter()
-                .any(|key| prefix(text, 4 * PREFIX_BYTES).contains(key))
+                .any(|key| truncate(text, 4 * PREFIX_BYTES).contains(key))
     };
-    Head::of_record(text).is_some()
+    Header::of_record(text).is_some()
         || is_envelope()
         || text.starts_with("time=\"")
         || runtime::is_logrus_on_terminal(text)
-        || runtime::cri(prefix(text, 64)).is_some()
+        || runtime::cri(truncate(text, 64)).is_some()
         || runtime::klog_clock(text).is_some()
 }
 
 /// Quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
-pub(super) fn decoration(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn decoration(line: &str) -> Option<Unwrapped<'_>> {
     let line = line.trim_ascii_start();
     let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
     let text = match rest.len() == line.len() {
@@ -95,7 +95,7 @@ pub(super) fn decoration(line: &str) -> Option<Peeled<'_>> {
             .strip_prefix([':', '\t'])
             .or_else(|| rest.strip_prefix("  "))?,
     };
-    Some(Peeled::new(Wrapper::Prefix, text))
+    Some(Unwrapped::new(Wrapper::Prefix, text))
 }
 
 /// The words of a prefix that identify a member. Dates, levels and counters change from line to
@@ -157,7 +157,7 @@ pub(crate) fn log_stem(path: &str) -> &str {
         Some((number, _)) if number.parse::<u32>().is_ok() && directory.ends_with("etcd/") => {
             directory
         }
-        Some((stem, _)) => prefix(path, name_at + stem.len()),
+        Some((stem, _)) => truncate(path, name_at + stem.len()),
         None => path,
     }
 }

@@ -2,7 +2,7 @@
 
 //! What container runtimes and Kubernetes distributions put around a line.
 
-use super::{Origin, Peeled};
+use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
 use crate::format::{rfc3339, time_of_day};
 use crate::line::{Level, Wrapper};
@@ -12,7 +12,7 @@ const DOCKER_PART_BYTES: usize = 16 * 1024;
 
 /// `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a split
 /// line ends with a line feed. Objects with further fields are handled as JSON exports.
-pub(super) fn docker_json(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let (_, time) = rest
         .trim_ascii_end()
@@ -20,15 +20,15 @@ pub(super) fn docker_json(line: &str) -> Option<Peeled<'_>> {
         .rsplit_once('"')?;
     let time = rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
     let complete = log.strip_suffix("\\n");
-    let mut peeled = Peeled::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
+    let mut unwrapped = Unwrapped::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
     // Log shippers use the same layout without the line feed.
-    peeled.partial = complete.is_none() && log.len() >= DOCKER_PART_BYTES / 2;
-    peeled.meta.wrapper_time = Some(time);
-    Some(peeled)
+    unwrapped.partial = complete.is_none() && log.len() >= DOCKER_PART_BYTES / 2;
+    unwrapped.meta.wrapper_time = Some(time);
+    Some(unwrapped)
 }
 
 /// `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
-pub(super) fn cri(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn cri(line: &str) -> Option<Unwrapped<'_>> {
     if line.as_bytes().get(10) != Some(&b'T') {
         return None;
     }
@@ -37,24 +37,24 @@ pub(super) fn cri(line: &str) -> Option<Peeled<'_>> {
         .strip_prefix("stderr ")
         .or_else(|| rest.strip_prefix("stdout "))?;
     let (tags, text) = rest.split_once(' ').unwrap_or((rest, ""));
-    let mut peeled = Peeled::new(Wrapper::Cri, text);
-    peeled.partial = match tags.split(':').next()? {
+    let mut unwrapped = Unwrapped::new(Wrapper::Cri, text);
+    unwrapped.partial = match tags.split(':').next()? {
         "F" => false,
         "P" => true,
         _ => return None,
     };
-    peeled.meta.wrapper_time = Some(rfc3339(time)?);
-    Some(peeled)
+    unwrapped.meta.wrapper_time = Some(rfc3339(time)?);
+    Some(unwrapped)
 }
 
 /// `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
 /// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
-pub(super) fn logrus(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
-        let (head, message) = line.split_once("] ")?;
-        let mut peeled = Peeled::new(Wrapper::Logrus, message.trim_ascii());
-        peeled.meta.clock = head.get(5..)?.parse().ok();
-        return Some(own_message(peeled, head.starts_with("FATA")));
+        let (header, message) = line.split_once("] ")?;
+        let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
+        unwrapped.meta.clock = header.get(5..)?.parse().ok();
+        return Some(own_message(unwrapped, header.starts_with("FATA")));
     }
     let (time, rest) = split_string(line.strip_prefix("time=\"")?)?;
     let (level, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
@@ -62,24 +62,24 @@ pub(super) fn logrus(line: &str) -> Option<Peeled<'_>> {
         Some(quoted) => split_string(quoted).unwrap_or((quoted, "")),
         None => rest.split_once(' ').unwrap_or((rest, "")),
     };
-    let mut peeled = Peeled::new(Wrapper::K0s, unescape(message));
-    peeled.meta.wrapper_time = rfc3339(time);
-    peeled.meta.origin = match rest
+    let mut unwrapped = Unwrapped::new(Wrapper::K0s, unescape(message));
+    unwrapped.meta.wrapper_time = rfc3339(time);
+    unwrapped.meta.producer = match rest
         .split(' ')
         .find_map(|pair| pair.strip_prefix("component="))
     {
-        Some("etcd" | "\"etcd\"") => Origin::Etcd,
-        Some(_) => Origin::Foreign,
-        None if peeled.text.starts_with('{') => Origin::Unknown,
+        Some("etcd" | "\"etcd\"") => Producer::Etcd,
+        Some(_) => Producer::Foreign,
+        None if unwrapped.text.starts_with('{') => Producer::Unknown,
         None => {
             // Recent releases report the reason for their exit as an error.
             let is_exit = matches!(level, "fatal" | "panic")
-                || peeled.text.starts_with("Shutdown request received: ")
-                    && !peeled.text.contains("context canceled");
-            return Some(own_message(peeled, is_exit));
+                || unwrapped.text.starts_with("Shutdown request received: ")
+                    && !unwrapped.text.contains("context canceled");
+            return Some(own_message(unwrapped, is_exit));
         }
     };
-    Some(peeled)
+    Some(unwrapped)
 }
 
 pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
@@ -87,11 +87,11 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
 }
 
 /// Most messages of k3s and RKE2 concern other components, whose errors are not etcd's.
-fn own_message(mut peeled: Peeled<'_>, is_fatal: bool) -> Peeled<'_> {
+fn own_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
-    if peeled.text.starts_with("[etcd] ") {
-        peeled.meta.wrapper = Some(Wrapper::Logrus);
-        return peeled;
+    if unwrapped.text.starts_with("[etcd] ") {
+        unwrapped.meta.wrapper = Some(Wrapper::Logrus);
+        return unwrapped;
     }
     let topics = [
         "etcd",
@@ -103,20 +103,20 @@ fn own_message(mut peeled: Peeled<'_>, is_fatal: bool) -> Peeled<'_> {
         "Starting rke2 v",
     ];
     // These lines list the flags of other components, including their etcd endpoints.
-    let relevant = !peeled.text.starts_with("Running ")
-        && topics.iter().any(|topic| peeled.text.contains(topic));
-    peeled.meta.wrapper = Some(Wrapper::Logrus);
-    peeled.meta.head.level = is_fatal.then_some(Level::Fatal);
-    peeled.meta.origin = match (relevant, is_fatal) {
-        (true, _) => Origin::Rancher,
-        (false, true) => Origin::RancherExit,
-        (false, false) => Origin::Foreign,
+    let relevant = !unwrapped.text.starts_with("Running ")
+        && topics.iter().any(|topic| unwrapped.text.contains(topic));
+    unwrapped.meta.wrapper = Some(Wrapper::Logrus);
+    unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
+    unwrapped.meta.producer = match (relevant, is_fatal) {
+        (true, _) => Producer::Rancher,
+        (false, true) => Producer::RancherExit,
+        (false, false) => Producer::Foreign,
     };
-    peeled
+    unwrapped
 }
 
 /// `E1122 07:32:27.101112 1 file.go:7] …`: a Kubernetes component, such as the API server.
-pub(super) fn klog(line: &str) -> Option<Peeled<'_>> {
+pub(super) fn klog(line: &str) -> Option<Unwrapped<'_>> {
     // The word "etcd" is not enough, because errors about the API server name etcd's pod.
     let topics = [
         ":2379",
@@ -135,15 +135,15 @@ pub(super) fn klog(line: &str) -> Option<Peeled<'_>> {
     let clock = klog_clock(line)?;
     let message = line.split_once("] ").map_or(line, |(_, message)| message);
     let is_fatal = line.starts_with('F');
-    let mut peeled = Peeled::new(Wrapper::Prefix, message.trim_ascii());
-    peeled.meta.clock = Some(clock);
-    peeled.meta.head.level = is_fatal.then_some(Level::Fatal);
-    peeled.meta.origin = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
-        Origin::Client
+    let mut unwrapped = Unwrapped::new(Wrapper::Prefix, message.trim_ascii());
+    unwrapped.meta.clock = Some(clock);
+    unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
+    unwrapped.meta.producer = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
+        Producer::Client
     } else {
-        Origin::Foreign
+        Producer::Foreign
     };
-    Some(peeled)
+    Some(unwrapped)
 }
 
 /// The seconds since midnight in a klog header.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which stretches of which files belong to the same member.
+//! Decides which segments of which files belong to the same member.
 
 use jiff::Timestamp;
 
@@ -12,15 +12,15 @@ use crate::wrapper::log_stem;
 pub(super) const JITTER_SECONDS: i64 = 2;
 
 /// Scanned lines of one member, in time order.
-pub(super) struct Stretch<'c> {
+pub(super) struct Segment<'c> {
     pub(super) label: String,
     /// Empty while its file is being read.
     pub(super) files: Vec<String>,
     pub(super) scanner: Scanner<'c>,
 }
 
-impl Stretch<'_> {
-    /// Whether `later` starts before this stretch ends.
+impl Segment<'_> {
+    /// Whether `later` starts before this segment ends.
     pub(super) fn overlaps(&self, later: &Self) -> bool {
         let times = self
             .scanner
@@ -59,26 +59,24 @@ impl Stretch<'_> {
     }
 }
 
-/// Joins the stretches of each member in time order.
-pub(super) fn join_by_member(
-    mut stretches: Vec<Stretch<'_>>,
-) -> Result<Vec<Stretch<'_>>, LogError> {
+/// Joins the segments of each member in time order.
+pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segment<'_>>, LogError> {
     // A crash without any time is assumed to be current.
-    stretches
-        .sort_by_cached_key(|stretch| stretch.scanner.stats.last_time.unwrap_or(Timestamp::MAX));
-    let mut members: Vec<Stretch<'_>> = Vec::new();
-    for stretch in stretches {
+    segments
+        .sort_by_cached_key(|segment| segment.scanner.stats.last_time.unwrap_or(Timestamp::MAX));
+    let mut members: Vec<Segment<'_>> = Vec::new();
+    for segment in segments {
         if let Some(member) = members
             .iter_mut()
-            .rfind(|member| member.is_same_member(&stretch))
+            .rfind(|member| member.is_same_member(&segment))
         {
-            member.scanner.append(stretch.scanner);
-            member.files.extend(stretch.files);
+            member.scanner.append(segment.scanner);
+            member.files.extend(segment.files);
             member.files.dedup();
         } else if members.len() == MAX_MEMBERS {
             return Err(LogError::TooManyMembers);
         } else {
-            members.push(stretch);
+            members.push(segment);
         }
     }
     Ok(members)

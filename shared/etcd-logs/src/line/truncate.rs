@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /// Returns at most the first `bytes` of `text`, without splitting a character.
-pub(crate) fn prefix(text: &str, bytes: usize) -> &str {
+pub(crate) fn truncate(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -10,12 +10,12 @@ pub(crate) fn prefix(text: &str, bytes: usize) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::prefix;
+    use super::truncate;
 
     #[test]
     fn characters_stay_whole() {
-        assert_eq!(prefix("aµb", 2), "a");
-        assert_eq!(prefix("aµb", 3), "aµ");
-        assert_eq!(prefix("aµb", 99), "aµb");
+        assert_eq!(truncate("aµb", 2), "a");
+        assert_eq!(truncate("aµb", 3), "aµ");
+        assert_eq!(truncate("aµb", 99), "aµb");
     }
 }

@@ -5,21 +5,21 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 
 use super::{journald, prefix, runtime};
-use crate::format::Head;
-use crate::line::{Wrapper, prefix as first_bytes};
+use crate::format::Header;
+use crate::line::{Wrapper, truncate};
 use crate::matching::SEARCHED_BYTES;
 
 /// The most wrappers that are removed from one line.
 const DEPTH: usize = 6;
 
 /// Tried in this order, and again on what is inside.
-const WRAPPERS: &[fn(&str) -> Option<Peeled<'_>>] = &[
+const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
     runtime::docker_json,
     runtime::cri,
     runtime::logrus,
     runtime::klog,
     prefix::named,
-    journald::peel,
+    journald::with_time,
     prefix::timestamp,
     journald::without_time,
     prefix::any,
@@ -28,7 +28,7 @@ const WRAPPERS: &[fn(&str) -> Option<Peeled<'_>>] = &[
 
 /// Which program wrote a line, according to its wrapper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum Producer {
     Unknown,
     Etcd,
     /// k3s or RKE2, about etcd.
@@ -45,7 +45,7 @@ pub(crate) enum Origin {
     Foreign,
 }
 
-impl Origin {
+impl Producer {
     /// Whether another program wrote the line about etcd.
     pub(crate) fn is_second_hand(self) -> bool {
         matches!(
@@ -58,14 +58,14 @@ impl Origin {
 /// What is known about a line apart from its text.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Meta {
-    pub(crate) head: Head,
+    pub(crate) header: Header,
     /// The innermost wrapper.
     pub(crate) wrapper: Option<Wrapper>,
     /// The time of the outermost wrapper that has one.
     pub(crate) wrapper_time: Option<Timestamp>,
     /// Seconds since midnight or boot, for wrappers without a full date. It only shows the order.
     pub(crate) clock: Option<u32>,
-    pub(crate) origin: Origin,
+    pub(crate) producer: Producer,
     /// Whether the line ends at the width where a pager truncated the file.
     pub(crate) truncated: bool,
 }
@@ -76,7 +76,7 @@ impl Meta {
     #[inline]
     pub(crate) fn time(&self) -> Option<Timestamp> {
         const ZONE_STEP: u64 = 15 * 60;
-        match (self.head.time, self.wrapper_time) {
+        match (self.header.time, self.wrapper_time) {
             (Some(own), Some(outer)) => {
                 let apart = own.as_second().abs_diff(outer.as_second());
                 let is_zone = apart < 15 * 3600 && (apart + 5) % ZONE_STEP <= 10;
@@ -87,9 +87,9 @@ impl Meta {
     }
 
     pub(crate) fn is_foreign(&self) -> bool {
-        match self.origin {
-            Origin::Foreign => true,
-            Origin::Unrelated => !self.head.format.is_structured(),
+        match self.producer {
+            Producer::Foreign => true,
+            Producer::Unrelated => !self.header.format.is_structured(),
             _ => false,
         }
     }
@@ -97,7 +97,7 @@ impl Meta {
 
 /// A line without its wrappers.
 #[derive(Debug)]
-pub(crate) struct Peeled<'l> {
+pub(crate) struct Unwrapped<'l> {
     pub(crate) text: Cow<'l, str>,
     /// The pod, host or container that the wrapper names, or nothing.
     pub(crate) label: Cow<'l, str>,
@@ -108,21 +108,21 @@ pub(crate) struct Peeled<'l> {
     pub(crate) prefix_words: usize,
 }
 
-impl<'l> Peeled<'l> {
+impl<'l> Unwrapped<'l> {
     pub(super) fn new(wrapper: Wrapper, text: impl Into<Cow<'l, str>>) -> Self {
-        let mut peeled = Self::bare(text.into(), Head::PLAIN);
-        peeled.meta.wrapper = Some(wrapper);
-        peeled
+        let mut unwrapped = Self::bare(text.into(), Header::PLAIN);
+        unwrapped.meta.wrapper = Some(wrapper);
+        unwrapped
     }
 
     #[inline]
-    fn bare(text: Cow<'l, str>, head: Head) -> Self {
+    fn bare(text: Cow<'l, str>, header: Header) -> Self {
         let meta = Meta {
-            head,
+            header,
             wrapper: None,
             wrapper_time: None,
             clock: None,
-            origin: Origin::Unknown,
+            producer: Producer::Unknown,
             truncated: false,
         };
         Self {
@@ -134,8 +134,8 @@ impl<'l> Peeled<'l> {
         }
     }
 
-    pub(crate) fn into_owned(self) -> Peeled<'static> {
-        Peeled {
+    pub(crate) fn into_owned(self) -> Unwrapped<'static> {
+        Unwrapped {
             text: self.text.into_owned().into(),
             label: self.label.into_owned().into(),
             ..self
@@ -152,8 +152,8 @@ impl<'l> Peeled<'l> {
         meta.wrapper = meta.wrapper.or(outer.wrapper);
         meta.wrapper_time = outer.wrapper_time.or(meta.wrapper_time);
         meta.clock = outer.clock.or(meta.clock);
-        if meta.origin == Origin::Unknown {
-            meta.origin = outer.origin;
+        if meta.producer == Producer::Unknown {
+            meta.producer = outer.producer;
         }
         self
     }
@@ -161,29 +161,32 @@ impl<'l> Peeled<'l> {
 
 /// Removes every wrapper from `line`.
 #[inline]
-pub(crate) fn unwrap_line(line: &str) -> Peeled<'_> {
+pub(crate) fn unwrap_line(line: &str) -> Unwrapped<'_> {
     unwrap(line, DEPTH)
 }
 
 #[inline(always)]
-fn unwrap(line: &str, depth: usize) -> Peeled<'_> {
-    match Head::of_record(line) {
-        Some(head) => Peeled::bare(line.trim_ascii_end().into(), head),
-        None => peel(line, depth),
+fn unwrap(line: &str, depth: usize) -> Unwrapped<'_> {
+    match Header::of_record(line) {
+        Some(header) => Unwrapped::bare(line.trim_ascii_end().into(), header),
+        None => remove_wrapper(line, depth),
     }
 }
 
-fn peel(line: &str, depth: usize) -> Peeled<'_> {
+fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
     let Some(outer) = WRAPPERS
         .iter()
         .filter(|_| depth > 0)
-        .find_map(|peel| peel(line))
+        .find_map(|parse| parse(line))
     else {
         let text = line.trim_ascii();
-        return Peeled::bare(text.into(), Head::of_text(text));
+        return Unwrapped::bare(text.into(), Header::of_text(text));
     };
     // Another program may quote a record or a panic, which must not be taken for etcd's.
-    if outer.partial || outer.meta.origin == Origin::Foreign || outer.meta.origin.is_second_hand() {
+    if outer.partial
+        || outer.meta.producer == Producer::Foreign
+        || outer.meta.producer.is_second_hand()
+    {
         return outer;
     }
     let inner = match &outer.text {
@@ -196,22 +199,22 @@ fn peel(line: &str, depth: usize) -> Peeled<'_> {
 /// Rejoins the lines that Docker and CRI runtimes split at 16 KiB.
 #[derive(Debug, Default)]
 pub(crate) struct Joiner {
-    begun: String,
+    buffered: String,
 }
 
 impl Joiner {
-    pub(crate) fn concerns(&self, line: &Peeled<'_>) -> bool {
-        line.partial || !self.begun.is_empty()
+    pub(crate) fn needs_joining(&self, line: &Unwrapped<'_>) -> bool {
+        line.partial || !self.buffered.is_empty()
     }
 
     /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
-    pub(crate) fn join<'l>(&mut self, raw: &str, part: Peeled<'l>) -> Option<Peeled<'l>> {
+    pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
         // The last part starts mid-record, where text can resemble a further wrapper.
         let exact = runtime::docker_json(raw).or_else(|| runtime::cri(raw));
         let part = exact.map_or(part, |exact| exact.into_owned());
-        self.begun.push_str(first_bytes(
+        self.buffered.push_str(truncate(
             &part.text,
-            SEARCHED_BYTES.saturating_sub(self.begun.len()),
+            SEARCHED_BYTES.saturating_sub(self.buffered.len()),
         ));
         if part.partial {
             return None;
@@ -220,8 +223,8 @@ impl Joiner {
     }
 
     /// Returns the buffered parts as one line, even if the last part is missing.
-    pub(crate) fn flush(&mut self) -> Option<Peeled<'static>> {
-        let whole = std::mem::take(&mut self.begun);
+    pub(crate) fn flush(&mut self) -> Option<Unwrapped<'static>> {
+        let whole = std::mem::take(&mut self.buffered);
         (!whole.is_empty()).then(|| unwrap_line(&whole).into_owned())
     }
 }

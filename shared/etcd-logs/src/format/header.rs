@@ -8,7 +8,7 @@ use crate::line::{Format, Level};
 
 /// The format, level and time at the start of a line.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Head {
+pub(crate) struct Header {
     pub(crate) format: Format,
     pub(crate) level: Option<Level>,
     pub(crate) time: Option<Timestamp>,
@@ -16,7 +16,7 @@ pub(crate) struct Head {
     pub(super) body: usize,
 }
 
-impl Head {
+impl Header {
     pub(crate) const PLAIN: Self = Self {
         format: Format::Plain,
         level: None,
@@ -54,7 +54,7 @@ impl Head {
     }
 
     /// Whether the process exits after this line.
-    pub(crate) fn is_terminal(self) -> bool {
+    pub(crate) fn is_fatal(self) -> bool {
         self.level >= Some(Level::Panic)
     }
 }
@@ -62,7 +62,7 @@ impl Head {
 /// `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
 /// reformatted are handled as JSON exports.
 #[inline]
-fn zap_json(line: &[u8]) -> Option<Head> {
+fn zap_json(line: &[u8]) -> Option<Header> {
     let (level, rest) = zap_level(line.strip_prefix(br#"{"level":""#)?)?;
     let rest = rest.strip_prefix(br#"","#)?;
     let (time, rest) = match rest.strip_prefix(br#""ts":"#) {
@@ -77,7 +77,7 @@ fn zap_json(line: &[u8]) -> Option<Head> {
         None if rest.starts_with(br#""msg":"#) || rest.starts_with(br#""caller":"#) => (None, rest),
         None => return None,
     };
-    Some(Head {
+    Some(Header {
         format: Format::ZapJson,
         level: Some(level),
         time,
@@ -87,7 +87,7 @@ fn zap_json(line: &[u8]) -> Option<Head> {
 
 /// `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
 #[inline]
-fn capnslog_or_console(line: &[u8]) -> Option<Head> {
+fn capnslog_or_console(line: &[u8]) -> Option<Header> {
     let (time, rest) = leading_time(line)?;
     let (format, level, rest) = match rest {
         [b' ', letter, b' ', b'|', rest @ ..] => {
@@ -113,7 +113,7 @@ fn capnslog_or_console(line: &[u8]) -> Option<Head> {
         },
         _ => return None,
     };
-    Some(Head {
+    Some(Header {
         format,
         level: Some(level),
         time: Some(time),
@@ -123,7 +123,7 @@ fn capnslog_or_console(line: &[u8]) -> Option<Head> {
 
 /// Go's log package: `raft2026/11/22 07:32:27 INFO: …` (raft in 3.4),
 /// `WARNING: 2026/11/22 10:14:32 …` (gRPC) and `2026/11/22 10:14:32 http: …` (net/http).
-fn go_log(line: &[u8]) -> Option<Head> {
+fn go_log(line: &[u8]) -> Option<Header> {
     let (outer, rest) = go_level(line);
     let rest = rest.strip_prefix(b"raft").unwrap_or(rest);
     if rest.get(4) != Some(&b'/') {
@@ -134,7 +134,7 @@ fn go_log(line: &[u8]) -> Option<Head> {
     if rest.starts_with(b"{\"") {
         return None;
     }
-    Some(Head {
+    Some(Header {
         format: Format::GoLog,
         level: outer.or(inner),
         time: Some(time),

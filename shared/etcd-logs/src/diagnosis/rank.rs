@@ -13,7 +13,7 @@ pub(super) const SLOWNESS: u8 = 55;
 pub(super) const HARMLESS: u8 = 70;
 
 /// Whether `other` is a symptom of `cause` when both occur in the same run.
-pub(super) fn follows(other: &Signature, cause: &Signature) -> bool {
+pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     let files = |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < SLOWNESS;
     other.echo
         || other.explained_by.contains(&cause.id)

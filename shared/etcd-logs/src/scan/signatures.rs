@@ -2,43 +2,43 @@
 
 use std::borrow::Cow;
 
-use super::matches::{PEER_FIELDS, captured, find, find_in_remains};
+use super::matches::{PEER_FIELDS, captured, find, find_in_fragment};
 use super::scanner::Scanner;
 use super::tally::Tally;
-use super::types::{Evidence, Found, Line, PanicSeen, Terminal, Writer};
-use crate::catalogue::{Platform, Searched, Severity, Signature, TextKind};
+use super::types::{Evidence, Failure, Line, PanicTrace, SignatureMatch, Writer};
+use crate::catalogue::{Candidate, Platform, Severity, Signature, TextKind};
 use crate::format::Record;
-use crate::line::{Format, Level, shown};
-use crate::wrapper::Origin;
+use crate::line::{Format, Level, sanitize};
+use crate::wrapper::Producer;
 
 /// Signatures up to this rank end the process whatever the level of their line.
-const DEADLY_RANK: u8 = 20;
+const LAST_FATAL_RANK: u8 = 20;
 /// The number of panics that are kept for each run.
-const PANICS: usize = 4;
+const MAX_PANICS: usize = 4;
 
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
-    pub(super) fn signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
+    pub(super) fn match_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
         let mut found = std::mem::take(&mut self.found);
         found.clear();
         let mut peer = None;
-        let origin = line.meta.origin;
+        let producer = line.meta.producer;
         // An old API server panics like this when etcd does not answer.
-        let is_client = origin == Origin::Client
+        let is_client = producer == Producer::Client
             || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
         // Only k3s runs the Kubernetes components in etcd's process.
-        let is_fatal = record.head.is_terminal()
+        let is_fatal = record.header.is_fatal()
             && (!is_client || self.stats.platform == Some(Platform::Rancher));
         let mut ends_process = is_fatal;
         for candidate in line.candidates {
-            let Searched::Signature(signature, text) = *candidate else {
+            let Candidate::Signature(signature, text) = *candidate else {
                 continue;
             };
             let entry = &self.catalogue.signatures()[signature];
             // A missing file or a refused connection in such a line is that program's, not etcd's.
-            let is_not_about_etcd = match origin {
-                Origin::Client => entry.severity == Severity::Fatal,
-                Origin::RancherExit => entry.texts[text].kind == TextKind::Os,
+            let is_not_about_etcd = match producer {
+                Producer::Client => entry.severity == Severity::Fatal,
+                Producer::RancherExit => entry.texts[text].kind == TextKind::Os,
                 _ => false,
             };
             let mut capture = |name, value: &str| {
@@ -47,15 +47,15 @@ impl Scanner<'_> {
                 }
             };
             let is_found = find(&entry.texts[text], record, &mut capture)
-                || find_in_remains(&entry.texts[text], record);
+                || find_in_fragment(&entry.texts[text], record);
             if is_not_about_etcd || !is_found {
                 continue;
             }
-            ends_process |= entry.severity == Severity::Fatal && entry.rank <= DEADLY_RANK;
+            ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
             let wrapper = entry.texts[text].wrapper;
             match found.iter_mut().find(|found| found.signature == signature) {
                 Some(known) => known.wrapper &= wrapper,
-                None => found.push(Found {
+                None => found.push(SignatureMatch {
                     signature,
                     text,
                     wrapper,
@@ -67,18 +67,18 @@ impl Scanner<'_> {
             found.retain(|found| !found.wrapper);
         }
         // Errors are expected while a member shuts down.
-        if self.life.summary.signal.is_none() || is_fatal {
+        if self.run.summary.signal.is_none() || is_fatal {
             if ends_process {
-                let writer = match origin {
-                    Origin::Supervisor => Writer::Supervisor,
-                    _ if origin.is_second_hand() => Writer::Host,
+                let writer = match producer {
+                    Producer::Supervisor => Writer::Supervisor,
+                    _ if producer.is_second_hand() => Writer::Host,
                     _ => Writer::Etcd,
                 };
-                self.terminal(line.number, record, &found, writer);
+                self.record_failure(line.number, record, &found, writer);
             } else {
-                self.life.terminal_closed |= record.head.format.is_structured();
+                self.run.continued_after_failure |= record.header.format.is_structured();
             }
-            if peer.is_none() && record.head.format.is_zap() {
+            if peer.is_none() && record.header.format.is_zap() {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
             self.count(line, record, &found, peer.as_deref());
@@ -97,87 +97,94 @@ impl Scanner<'_> {
     }
 
     /// Notes a line after which the process exits.
-    pub(super) fn terminal(
+    pub(super) fn record_failure(
         &mut self,
         number: u64,
         record: &Record<'_>,
-        found: &[Found],
+        found: &[SignatureMatch],
         writer: Writer,
     ) {
-        let line = record.head;
+        let line = record.header;
         let evidence = self.evidence(number, record);
         // The journal can list an exit before the last lines of the process.
         let says_less =
-            |known: &mut Terminal| known.writer == Writer::Supervisor && known.ids.is_empty();
-        self.life.summary.terminal.take_if(says_less);
+            |known: &mut Failure| known.writer == Writer::Supervisor && known.ids.is_empty();
+        self.run.summary.failure.take_if(says_less);
         if line.format == Format::GoPanic {
             self.tracing = true;
-            if self.life.panics.len() < PANICS {
-                self.life.panics.push(PanicSeen {
+            if self.run.panics.len() < MAX_PANICS {
+                self.run.panics.push(PanicTrace {
                     evidence: evidence.clone(),
                     functions: Vec::new(),
                 });
             }
         }
-        if self.life.terminal_closed {
-            self.life.terminal_closed = false;
+        if self.run.continued_after_failure {
+            self.run.continued_after_failure = false;
             // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
             // unexplained failure does not replace an explained one.
-            let explained = |t: &Terminal| !t.ids.is_empty() && found.is_empty();
-            if !self.life.summary.terminal.as_ref().is_some_and(explained) {
-                self.life.summary.terminal = None;
+            let explained = |t: &Failure| !t.ids.is_empty() && found.is_empty();
+            if !self.run.summary.failure.as_ref().is_some_and(explained) {
+                self.run.summary.failure = None;
             }
         }
         // Under systemd, etcd 3.4 logs a fatal error without its level.
         let (line_count, message) = &self.bare_message;
-        let is_last_word = writer == Writer::Supervisor && line_count + 1 == self.stats.lines;
-        let last_word = Some(message.into()).filter(|_| is_last_word && !message.is_empty());
-        let terminal = self.life.summary.terminal.get_or_insert_with(|| Terminal {
+        let follows_message = writer == Writer::Supervisor && line_count + 1 == self.stats.lines;
+        let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
+        let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
             error: record
                 .field("error")
-                .or(last_word)
-                .map(|error| shown(&error)),
+                .or(last_message)
+                .map(|error| sanitize(&error)),
             writer,
             panicked: false,
             fatal: false,
             ids: Vec::new(),
         });
-        terminal.panicked |= line.format == Format::GoPanic;
-        terminal.fatal |= line.level == Some(Level::Fatal);
+        failure.panicked |= line.format == Format::GoPanic;
+        failure.fatal |= line.level == Some(Level::Fatal);
         for found in found {
             let id = self
                 .catalogue
                 .signatures()
                 .get(found.signature)
                 .map(|s| s.id.clone());
-            if let Some(id) = id.filter(|id| !terminal.ids.contains(id)) {
-                terminal.ids.push(id);
+            if let Some(id) = id.filter(|id| !failure.ids.contains(id)) {
+                failure.ids.push(id);
             }
         }
     }
 
-    fn count(&mut self, line: &Line<'_>, record: &Record<'_>, found: &[Found], peer: Option<&str>) {
+    fn count(
+        &mut self,
+        line: &Line<'_>,
+        record: &Record<'_>,
+        found: &[SignatureMatch],
+        peer: Option<&str>,
+    ) {
         let all = self.catalogue.signatures();
         let signatures = || found.iter().map(|found| &all[found.signature]);
-        let lags_for = |peer: &str| signatures().any(|s| self.life.lags(s, Some(peer), self.time));
-        let lags = match peer {
-            Some(peer) => lags_for(peer),
-            None => record.truncated && self.life.connected.keys().any(|peer| lags_for(peer)),
+        let is_stale_for =
+            |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
+        let is_stale_probe = match peer {
+            Some(peer) => is_stale_for(peer),
+            None => record.truncated && self.run.connected.keys().any(|peer| is_stale_for(peer)),
         };
         if let Some(peer) = peer
             && signatures().any(|s| s.group == 'H' && s.repeats_seconds.is_none())
         {
-            self.life.connected.remove(peer);
+            self.run.connected.remove(peer);
         }
         for (one, signature) in found.iter().zip(signatures()) {
             if signature.group == 'E' {
                 self.note_ids(signature, record);
             }
-            let tallies = if lags {
-                &mut self.life.over
+            let tallies = if is_stale_probe {
+                &mut self.run.resolved
             } else {
-                &mut self.life.now
+                &mut self.run.active
             };
             let tally = tallies
                 .0
@@ -185,7 +192,7 @@ impl Scanner<'_> {
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, one.text, peer);
             // klog writes no year, so the previous line's time decides when this one is outdated.
-            if line.meta.origin == Origin::Client
+            if line.meta.producer == Producer::Client
                 && self.time.is_none()
                 && let Some(time) = self.stats.last_time
             {
@@ -204,7 +211,7 @@ impl Scanner<'_> {
         let values = || captured(&signature.texts, record);
         let update = |slot: &mut Option<String>, value: Option<&String>| {
             if value.is_some() && slot.as_ref() != value {
-                *slot = value.map(|value| shown(value));
+                *slot = value.map(|value| sanitize(value));
             }
         };
         let identity = &mut self.identity;

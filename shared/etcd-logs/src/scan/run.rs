@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::tally::{PEERS, Tallies};
-use super::types::{Evidence, LifeSummary, PanicSeen};
+use super::tally::{MAX_PEERS, Tallies};
+use super::types::{Evidence, PanicTrace, RunSummary};
 use crate::catalogue::{Catalogue, OverWhen, Signature};
 
 /// etcd probes a peer every four seconds, and the result can be older by the response time.
-const LAG: SignedDuration = SignedDuration::from_secs(6);
+const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
 /// The events that can end an alarm.
 const ALARM_EVENTS: [OverWhen; 4] = [
@@ -21,42 +21,42 @@ const ALARM_EVENTS: [OverWhen; 4] = [
 
 /// The scanner's state for one run of the process, from its start to its exit.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Life {
-    pub(super) summary: LifeSummary,
+pub(super) struct Run {
+    pub(super) summary: RunSummary,
     /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
     pub(super) start: Option<Evidence>,
     /// The step of the latest start event.
     pub(super) step: u8,
-    pub(super) now: Tallies,
-    pub(super) over: Tallies,
-    pub(super) panics: Vec<PanicSeen>,
+    pub(super) active: Tallies,
+    pub(super) resolved: Tallies,
+    pub(super) panics: Vec<PanicTrace>,
     /// A routine line followed the fatal line.
-    pub(super) terminal_closed: bool,
+    pub(super) continued_after_failure: bool,
     pub(super) version: Option<[u16; 3]>,
     /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
     pub(super) ready_time: Option<Timestamp>,
-    /// The events seen, each with its peer. They also apply to an earlier stretch of the same run.
+    /// The events seen, each with its peer. They also apply to an earlier segment of the same run.
     pub(super) events: Vec<(OverWhen, Option<String>)>,
     /// When each peer was last connected, unless it was lost since.
     pub(super) connected: BTreeMap<String, Timestamp>,
 }
 
-impl Life {
+impl Run {
     pub(super) fn new(number: u64, line: u64) -> Self {
         Self {
-            summary: LifeSummary {
+            summary: RunSummary {
                 number,
                 first_line: line,
                 last_line: line,
-                ..LifeSummary::default()
+                ..RunSummary::default()
             },
             ..Self::default()
         }
     }
 
     pub(super) fn crashed(&self) -> bool {
-        self.summary.terminal.is_some()
+        self.summary.failure.is_some()
     }
 
     /// Whether the start succeeded or failed.
@@ -71,14 +71,14 @@ impl Life {
 
     pub(super) fn become_ready(&mut self, line: u64, time: Option<Timestamp>) {
         self.summary.ready_line = Some(line);
-        self.summary.terminal = None;
+        self.summary.failure = None;
         self.summary.unreadable_warnings = 0;
         self.ready_time = time;
-        self.work();
+        self.mark_working();
     }
 
     /// Notes that the member was seen working.
-    pub(super) fn work(&mut self) {
+    pub(super) fn mark_working(&mut self) {
         self.summary.works = true;
         self.summary.unmatched_warnings = 0;
         self.summary.unmatched_error = None;
@@ -88,9 +88,9 @@ impl Life {
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if self.events.contains(&(event, None)) {
-                earlier.end(catalogue, event, None);
+                earlier.resolve(catalogue, event, None);
             } else if earlier.events.contains(&(event, None)) {
-                // The run before `earlier` may be in a stretch that is joined later.
+                // The run before `earlier` may be in a segment that is joined later.
                 self.events.push((event, None));
             }
         }
@@ -100,30 +100,30 @@ impl Life {
                 .get(*number)
                 .is_some_and(Signature::is_alarm)
         };
-        let (alarms, rest) = std::mem::take(&mut earlier.now.0)
+        let (alarms, rest) = std::mem::take(&mut earlier.active.0)
             .into_iter()
             .partition(|(number, _)| is_alarm(number));
-        earlier.now.0 = rest;
-        let own = std::mem::replace(&mut self.now, Tallies(alarms));
-        self.now.absorb(own);
+        earlier.active.0 = rest;
+        let own = std::mem::replace(&mut self.active, Tallies(alarms));
+        self.active.absorb(own);
         self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
     }
 
     /// Adds later lines of the same run that were scanned separately.
     pub(super) fn continue_with(&mut self, catalogue: &Catalogue, later: Self) {
         for (event, peer) in &later.events {
-            self.end(catalogue, *event, peer.as_deref());
+            self.resolve(catalogue, *event, peer.as_deref());
         }
         if let Some(line) = later.summary.ready_line {
             self.become_ready(line, later.ready_time);
         }
         if later.summary.works {
-            self.work();
+            self.mark_working();
         }
         self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
         if self.summary.signal.is_none() || later.has_outcome() {
-            self.now.absorb(later.now);
-            self.over.absorb(later.over);
+            self.active.absorb(later.active);
+            self.resolved.absorb(later.resolved);
             self.summary.unreadable_warnings += later.summary.unreadable_warnings;
             self.summary.unmatched_warnings += later.summary.unmatched_warnings;
             self.summary.unmatched_error = later
@@ -133,7 +133,7 @@ impl Life {
             self.summary.signal = later.summary.signal;
             self.summary.served_seconds = later.summary.served_seconds;
         }
-        match (&mut self.summary.terminal, later.summary.terminal) {
+        match (&mut self.summary.failure, later.summary.failure) {
             (Some(known), Some(more)) if more.ids.is_empty() => known.panicked |= more.panicked,
             (known, Some(more)) => *known = Some(more),
             (_, None) => {}
@@ -148,7 +148,7 @@ impl Life {
     /// Up to 3.5, etcd logs when an alarm is raised and when it is disarmed.
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
         let mut current = self
-            .now
+            .active
             .numbers()
             .filter_map(|number| catalogue.signatures().get(number));
         self.version.map_or_else(
@@ -160,14 +160,14 @@ impl Life {
     /// Notes that `peer` is connected.
     pub(super) fn connect(&mut self, peer: &str, time: Option<Timestamp>) {
         if let Some(time) = time
-            && (self.connected.len() < PEERS || self.connected.contains_key(peer))
+            && (self.connected.len() < MAX_PEERS || self.connected.contains_key(peer))
         {
             self.connected.insert(peer.to_owned(), time);
         }
     }
 
     /// Whether a line of `signature` may report a probe from before `peer` connected.
-    pub(super) fn lags(
+    pub(super) fn is_stale_probe(
         &self,
         signature: &Signature,
         peer: Option<&str>,
@@ -178,13 +178,13 @@ impl Life {
         probed
             && connected
                 .zip(time)
-                .is_some_and(|(connected, time)| time.duration_since(*connected) <= LAG)
+                .is_some_and(|(connected, time)| time.duration_since(*connected) <= PROBE_LAG)
     }
 
     /// Marks the problems that `event` ends as resolved. A peer's return resolves only those that name that
     /// peer or no peer.
-    pub(super) fn end(&mut self, catalogue: &Catalogue, event: OverWhen, peer: Option<&str>) {
-        if self.events.len() < 2 * PEERS
+    pub(super) fn resolve(&mut self, catalogue: &Catalogue, event: OverWhen, peer: Option<&str>) {
+        if self.events.len() < 2 * MAX_PEERS
             && !self
                 .events
                 .iter()
@@ -207,9 +207,13 @@ impl Life {
             let signature: Option<&Signature> = catalogue.signatures().get(*number);
             signature.is_some_and(|s| s.over_when.contains(&event) && !s.persists)
         };
-        let concerned: Vec<usize> = self.now.numbers().filter(|number| ends(number)).collect();
+        let concerned: Vec<usize> = self
+            .active
+            .numbers()
+            .filter(|number| ends(number))
+            .collect();
         for number in concerned {
-            let Some(tally) = self.now.0.get_mut(&number) else {
+            let Some(tally) = self.active.0.get_mut(&number) else {
                 continue;
             };
             if let Some(peer) = peer {
@@ -222,8 +226,8 @@ impl Life {
                     tally.peers.insert(peer.to_owned());
                 }
             }
-            if let Some(tally) = self.now.0.remove(&number) {
-                self.over.merge(number, tally);
+            if let Some(tally) = self.active.0.remove(&number) {
+                self.resolved.merge(number, tally);
                 self.summary.alarm_unconfirmed |= event == OverWhen::Defragmented;
             }
         }
@@ -231,10 +235,10 @@ impl Life {
 }
 
 impl Tallies {
-    pub(super) fn absorb_life(&mut self, life: Option<Life>) {
-        if let Some(life) = life {
-            self.absorb(life.over);
-            self.absorb(life.now);
+    pub(super) fn absorb_run(&mut self, run: Option<Run>) {
+        if let Some(run) = run {
+            self.absorb(run.resolved);
+            self.absorb(run.active);
         }
     }
 }
