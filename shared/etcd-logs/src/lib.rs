@@ -25,13 +25,12 @@ pub use catalogue::{
     RESTART_LOOP, Severity, Signature, Text, TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
-    ExitKind, ExitNote, Finding, LogDiagnosis, LogsReport, MemberState, Note, Verdict, Window,
-    report_text,
+    ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window, report_text,
 };
 pub use error::LogError;
 pub use explain::{catalogue_markdown, explain, explain_list};
-pub use format::parse_line;
 pub use line::{Format, Level, LogLine, Wrapper, shown_setting};
 pub use matching::{Pattern, PatternError};
-pub use saved::{MemberLog, SavedLogs};
+pub use saved::{LogsReport, MemberLog, SavedLogs};
 pub use scan::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};
+pub use wrapper::parse_line;

@@ -13,5 +13,5 @@ mod state;
 mod tests;
 mod types;
 
-pub use report::{LogsReport, report_text};
+pub use report::report_text;
 pub use types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window};

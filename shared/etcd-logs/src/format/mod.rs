@@ -12,5 +12,4 @@ mod time;
 pub(crate) use go_crash::is_source_location;
 pub(crate) use header::Header;
 pub(crate) use record::Record;
-pub use record::parse_line;
 pub(crate) use time::{rfc3339, time_of_day};

@@ -5,8 +5,7 @@ use std::fmt::Write as _;
 
 use super::json::{for_each_field, unescape};
 use super::{Header, is_source_location};
-use crate::line::{Format, LogLine, sanitize};
-use crate::wrapper::unwrap_line;
+use crate::line::{Format, sanitize};
 
 /// Fields after this many are ignored. etcd's start line has about 60.
 const MAX_FIELDS: usize = 256;
@@ -41,9 +40,9 @@ pub(crate) struct Record<'l> {
     pub(crate) message: Cow<'l, str>,
     /// Whether its JSON is incomplete.
     pub(crate) truncated: bool,
-    source: Option<&'l str>,
+    pub(crate) source: Option<&'l str>,
     /// Values are still escaped, because few of them are ever read.
-    fields: Vec<(&'l str, &'l str)>,
+    pub(crate) fields: Vec<(&'l str, &'l str)>,
 }
 
 impl<'l> Record<'l> {
@@ -132,27 +131,5 @@ impl<'l> Record<'l> {
             let _ = write!(text, " ({})", details.join(", "));
         }
         sanitize(&text)
-    }
-}
-
-/// Removes the wrappers from one line of any bytes and parses what is inside.
-pub fn parse_line(raw: &[u8]) -> LogLine {
-    let raw = String::from_utf8_lossy(raw);
-    let raw = raw.trim_end_matches(['\r', '\n']);
-    let unwrapped = unwrap_line(raw);
-    let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
-    LogLine {
-        raw: raw.to_owned(),
-        time: unwrapped.meta.time(),
-        level: record.header.level,
-        source: record.source.map(str::to_owned),
-        message: record.message.into_owned(),
-        fields: record
-            .fields
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), unescape(value).into_owned()))
-            .collect(),
-        format: record.header.format,
-        wrapper: unwrapped.meta.wrapper,
     }
 }

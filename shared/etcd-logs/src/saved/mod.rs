@@ -12,7 +12,9 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
+mod report;
 mod segment;
 mod timeline;
 
 pub use members::{MemberLog, SavedLogs};
+pub use report::LogsReport;

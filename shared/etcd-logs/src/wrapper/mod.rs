@@ -4,10 +4,12 @@
 //! or a split line) are parsed. Any other prefix is skipped by searching for the record.
 
 mod journald;
+mod parse_line;
 mod prefix;
 mod runtime;
 mod unwrap;
 
 pub(crate) use journald::producer_of;
+pub use parse_line::parse_line;
 pub(crate) use prefix::{label_of, log_stem};
 pub(crate) use unwrap::{Joiner, Meta, Producer, Unwrapped, unwrap_line};
