@@ -9,10 +9,7 @@ use thiserror::Error;
 /// etcd's longest lines contain one request, which is at most 1.5 MiB by default.
 pub(crate) const MAX_LINE_BYTES: usize = 8 << 20;
 pub(crate) const MAX_NESTING: usize = 64;
-pub(crate) const MAX_MEMBERS: usize = 64;
-pub(crate) const MAX_UNPACKED_BYTES: u64 = 16 << 30;
-/// Even a log that repeats one line compresses less than this.
-pub(crate) const MAX_EXPANSION: u64 = 500;
+pub const MAX_MEMBERS: usize = 64;
 
 /// Why a saved log could not be diagnosed.
 #[derive(Debug, Error)]
@@ -38,8 +35,6 @@ pub enum LogError {
     NestedTooDeeply,
     #[error("the lines come from more than the limit of {MAX_MEMBERS} members")]
     TooManyMembers,
-    #[error("the gzip data expands beyond the limit of {} GiB or {MAX_EXPANSION} times its size", MAX_UNPACKED_BYTES >> 30)]
-    UnpacksTooLarge,
 }
 
 impl Explain for LogError {
@@ -68,10 +63,6 @@ impl Explain for LogError {
             Self::TooManyMembers => (
                 "select the lines of one member or cluster",
                 "grep NAME FILE | kubectl etcd-health logs -",
-            ),
-            Self::UnpacksTooLarge => (
-                "if you trust the file, decompress it first",
-                "zcat FILE | kubectl etcd-health logs -",
             ),
         };
         Some(format!("{advice}:\n  {command}"))

@@ -27,10 +27,10 @@ pub use catalogue::{
 pub use diagnosis::{
     ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window, report_text,
 };
-pub use error::LogError;
-pub use explain::{catalogue_markdown, explain, explain_list};
-pub use line::{Format, Level, LogLine, Wrapper, shown_setting};
+pub use error::{LogError, MAX_MEMBERS};
+pub use explain::{catalogue_markdown, explain, explain_list, wrap};
+pub use line::{Format, Level, LogLine, Wrapper, sanitize, shown_setting};
 pub use matching::{Pattern, PatternError};
-pub use saved::{LogsReport, MemberLog, SavedLogs};
+pub use saved::{Filter, LogFile, MemberLog, SavedLogs};
 pub use scan::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};
 pub use wrapper::parse_line;

@@ -18,6 +18,16 @@ pub(crate) enum EventKind {
     Leader,
     /// No leader is known.
     Leaderless,
+    /// The member sent or received something that only a leader sends.
+    LeaderActivity,
+    /// The member could not register itself, because it has no leader or is far behind the leader.
+    PublishTimeout,
+    /// The member has installed a snapshot from the leader.
+    SnapshotApplied,
+    /// raft listed the voting members.
+    Voters,
+    /// Talos has generated etcd's configuration.
+    Configured,
     /// A peer is connected.
     PeerActive,
     /// A peer left the member list.

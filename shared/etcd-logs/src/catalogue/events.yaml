@@ -47,6 +47,24 @@
   texts:
     - { text: "elected leader {leader:hex} at term {term:int}", kind: any }
     - { text: "became leader at term {term:int}", kind: any }
+    - { text: "changed leader from {from:hex} to {leader:hex} at term {term:int}", kind: any }
+# Only a leader sends heartbeats and snapshots.
+- event: leader-activity
+  texts:
+    - { text: "failed to send out heartbeat on time", kind: any }
+    - { text: "receiving database snapshot", kind: any }
+    - { text: "received and saved database snapshot", kind: any }
+    - { text: "saved database snapshot to disk", kind: any }
+    - { text: "sending database snapshot", kind: zap-msg }
+    - { text: "applying snapshot", kind: zap-msg }
+    - { text: "applying snapshot at index ", kind: capnslog }
+- event: snapshot-applied
+  texts:
+    - { text: "applied snapshot", kind: zap-msg }
+    - { text: "finished applying incoming snapshot", kind: capnslog }
+- event: voters
+  texts:
+    - { text: "switched to configuration voters=({voters:any})", kind: any }
 - event: leaderless
   texts:
     - { text: "lost leader {leader:hex} at term {term:int}", kind: any }
@@ -57,6 +75,8 @@
     - { text: "stepped down to follower since quorum is not active", kind: any }
     - { text: "/health false; no leader", kind: any }
     - { text: "/health error; no leader", kind: any }
+- event: publish-timeout
+  texts:
     - { text: "publish error: etcdserver: request timed out", kind: capnslog }
     - { text: "failed to publish local member to cluster through raft", kind: zap-msg, except: ["server stopped", "request cancelled"] }
 - event: peer-active
@@ -111,10 +131,18 @@
     # The API server opens its port after it has connected to etcd.
     - { text: "Serving securely on ", kind: plain, needs: [":6443", ":6444", ":8443", ":443"] }
     - { text: "service[etcd](Running): Health check successful", kind: plain }
+- event: configured
+  texts:
+    - { text: "service[etcd](Preparing)", kind: plain }
+    - { text: "service[etcd](Running)", kind: plain }
 - event: harmless
   texts:
     # etcd 3.6 retries this until the first raft snapshot exists.
     - { text: "cannot detect storage schema version: missing", kind: any }
+    - { text: "missing term information", kind: any }
+    - { text: "missing confstate information", kind: any }
+    # A learner fails /readyz by design.
+    - { text: "[-]non_learner failed", kind: any }
     # The request was refused, and its own signature says why.
     - { text: "Validation on configuration change failed", kind: zap-msg }
 - event: platform

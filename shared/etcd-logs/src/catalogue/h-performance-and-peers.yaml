@@ -132,6 +132,27 @@ signatures:
         kind: zap-msg
         in: "etcd 3.4.13 .. etcd 3.7.1"
 
+  - id: snapshot-catch-up
+    severity: warning
+    rank: 50
+    origin: other
+    title: "the member is catching up with a snapshot from the leader"
+    meaning: >-
+      The leader sends its whole database to a member that is new or far behind. The member's
+      requests time out until it has received and installed the snapshot.
+    remedy: >-
+      Wait, and do not restart the member, because the transfer would start again. If it keeps
+      receiving snapshots, check its disk and its network connection to the leader.
+    repeats_seconds: 300
+    over_when: [ready, applied]
+    references:
+      - "etcd rafthttp/http.go"
+    texts:
+      - text: "receiving database snapshot"
+        kind: any
+      - text: "received and saved database snapshot"
+        kind: any
+
   - id: peer-unhealthy
     severity: warning
     rank: 50
@@ -326,6 +347,10 @@ signatures:
       - text: "serving /health false; QGET fails"
         kind: zap-msg
         wrapper: true
+      - text: "Health check error"
+        kind: zap-msg
+        wrapper: true
+        except: ["[-]non_learner failed"]
       - text: "serving /health false; Range fails"
         kind: zap-msg
         wrapper: true

@@ -180,3 +180,23 @@ signatures:
       - text: "Failed to validate schema"
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"
+
+  - id: confstate-missing
+    severity: warning
+    rank: 80
+    origin: other
+    title: "etcd cannot update its storage version: missing confstate information"
+    meaning: >-
+      etcd 3.6.0 to 3.6.4 look for a database field that is written only when the membership
+      changes. A cluster that was created before 3.5 can lack it. The member still serves clients.
+    remedy: >-
+      Upgrade to etcd 3.6.5 or later, one member at a time. The data is not damaged.
+    at_least: 3
+    repeats_seconds: 300
+    references:
+      - "etcd#20494"
+      - "etcd#20495"
+    texts:
+      - text: "cannot detect storage schema version: missing confstate information"
+        kind: any
+        in: "etcd 3.6.0 .. etcd 3.6.4"

@@ -77,6 +77,26 @@ signatures:
       - text: "please remove the cluster-reset flag and start "
         kind: plain
 
+  - id: reconcile-no-answer
+    severity: error
+    rank: 53
+    origin: other
+    title: "the server cannot start, because the local etcd does not answer"
+    meaning: >-
+      k3s and RKE2 read their certificates from the local etcd before they start anything else. An
+      etcd process that is left from the previous start can hold the port without answering.
+    remedy: >-
+      Read etcd's own log on this node, and look for a leftover process with `pgrep -a etcd`. If
+      there is one and the other servers have quorum without it, run `rke2-killall.sh` or
+      `k3s-killall.sh`, which stops every container on this node, and start the server again.
+    over_when: [datastore]
+    references:
+      - "rancher/rke2#11056"
+    texts:
+      - text: "failed to reconcile with local datastore: "
+        kind: plain
+        needs: ["deadline exceeded", "connection refused"]
+
   - id: dir-not-empty
     severity: error
     rank: 53
@@ -170,6 +190,7 @@ signatures:
     rank: 56
     origin: other
     title: "kubeadm could not upgrade etcd"
+    cause: "the upgrade of etcd failed and was {outcome}"
     meaning: >-
       kubeadm replaced the static pod, but the new one did not appear or did not become healthy in
       time. kubeadm then tries to roll the member back.
@@ -181,6 +202,10 @@ signatures:
       - "kubernetes/kubeadm#2927"
     texts:
       - text: "[upgrade/etcd] Failed to upgrade etcd"
+        kind: plain
+      - text: "[upgrade/etcd] Etcd was {outcome=rolled back} and is now available"
+        kind: plain
+      - text: "static Pod hash for component etcd on Node {node:word} did not change"
         kind: plain
       - text: "fatal error when trying to upgrade the etcd cluster"
         kind: plain
@@ -313,6 +338,26 @@ signatures:
       - text: "failed to build initial etcd cluster"
         kind: plain
       - text: "service \"etcd\" not in expected state"
+        kind: plain
+
+  - id: talos-no-spec
+    severity: error
+    rank: 57
+    origin: other
+    title: "Talos has not started etcd, because it cannot generate etcd's configuration"
+    meaning: >-
+      Talos needs a node address for etcd to advertise. The service waits until there is one, which
+      takes only a moment in a normal start.
+    remedy: >-
+      Check that the node has an address in `cluster.etcd.advertisedSubnets` of its machine
+      configuration.
+    command: "talosctl --nodes NODE get addresses"
+    echo: true
+    over_when: [ready, configured]
+    references:
+      - "Talos machine configuration: cluster.etcd"
+    texts:
+      - text: "Waiting for etcd spec"
         kind: plain
 
   - id: chart-rejoin

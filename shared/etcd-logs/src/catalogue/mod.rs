@@ -17,6 +17,10 @@ pub use version_range::{Project, ProjectVersion, VersionRange};
 
 /// The id of the finding for a member without a leader.
 pub(crate) const NO_QUORUM: &str = "no-quorum";
+/// The id of the error that clients get from a member without a leader.
+pub(crate) const NO_LEADER: &str = "no-leader";
+/// The id of the finding for a member that receives a snapshot.
+pub(crate) const CATCHING_UP: &str = "snapshot-catch-up";
 /// The id of the finding for a member that keeps restarting.
 pub const RESTART_LOOP: &str = "restart-loop";
 

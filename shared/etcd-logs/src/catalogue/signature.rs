@@ -88,6 +88,10 @@ pub enum OverWhen {
     Consistent,
     /// k3s or RKE2 accepted its etcd member.
     Datastore,
+    /// The member has installed a snapshot from the leader.
+    Applied,
+    /// Talos has generated etcd's configuration.
+    Configured,
 }
 
 /// A log message that identifies a signature or an event.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::remedy::remedy;
 use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{Failure, Hit, Identity, Scan, Writer};
+use crate::scan::{Failure, Hit, Identity, Scan, UNLISTED_ERROR, Writer};
 
 pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
@@ -83,6 +83,23 @@ pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
         count: 1,
         first: failure.evidence.clone(),
         last: failure.evidence.clone(),
+        captured: BTreeMap::new(),
+        peers: Vec::new(),
+    }
+}
+
+/// Returns the finding for a recurring error that no signature explains.
+pub(super) fn unlisted_error(hit: &Hit) -> Finding {
+    Finding {
+        id: UNLISTED_ERROR.to_owned(),
+        severity: Severity::Warning,
+        cause: format!("an unrecognized error keeps recurring: {}", hit.last.text),
+        remedy: "Check the cluster, and search etcd's issue tracker for the error.".to_owned(),
+        command: None,
+        references: vec!["https://github.com/etcd-io/etcd/issues".to_owned()],
+        count: hit.count,
+        first: hit.first.clone(),
+        last: hit.last.clone(),
         captured: BTreeMap::new(),
         peers: Vec::new(),
     }

@@ -2,6 +2,7 @@
 
 //! Turns a scan into a verdict, a cause and a report.
 
+mod attribution;
 mod diagnose;
 mod finding;
 mod notes;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Fits a signature's remedy to the platform that the log shows.
+//! Fits a signature's remedy to the platform that the log shows, and to the state of the cluster.
 
-use crate::catalogue::{Platform, Signature};
+use super::types::LogDiagnosis;
+use crate::catalogue::{NO_LEADER, NO_QUORUM, Platform, Signature};
 
 const REPAIR_COMMAND: &str = "kubectl etcd-replace";
 const MANUAL_REPAIR: &str = "This member runs in a StatefulSet or under an operator, which is not a \
@@ -30,6 +31,38 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
                 text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
             (text, command.filter(|command| !is_ours(command)))
+        }
+    }
+}
+
+impl LogDiagnosis {
+    /// Removes the advice for a lost quorum, because the input shows that the cluster has a leader.
+    pub fn assume_leader(&mut self) {
+        let is_recovery = |text: &str| {
+            ["replace recover", "Without a quorum"]
+                .iter()
+                .any(|words| text.contains(words))
+        };
+        self.notes.retain(|note| !is_recovery(&note.command));
+        let lists = [
+            &mut self.others,
+            &mut self.echoes,
+            &mut self.noted,
+            &mut self.earlier,
+        ];
+        for finding in self.cause.iter_mut().chain(lists.into_iter().flatten()) {
+            finding.command.take_if(|command| is_recovery(command));
+            if [NO_QUORUM, NO_LEADER].contains(&finding.id.as_str()) {
+                finding.cause = "the member lost contact with the leader".to_owned();
+                finding.remedy =
+                    "Check the connections between this member and the others on port 2380."
+                        .to_owned();
+            }
+            let sentences = finding.remedy.split_inclusive(". ");
+            let kept: String = sentences
+                .filter(|sentence| !is_recovery(sentence))
+                .collect();
+            finding.remedy = kept.trim_end().to_owned();
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     if let Some(cause) = diagnosis
         .cause
         .as_ref()
-        .filter(|cause| cause.id != "unlisted-fatal")
+        .filter(|cause| !cause.id.starts_with("unlisted-"))
         // The explanation advises commands that do not work on this platform.
         .filter(|_| diagnosis.window.stats.platform != Some(Platform::Workload))
     {
@@ -85,15 +85,11 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
             counted(stats.crashes, "failure")
         );
     }
-    let mut current = diagnosis
-        .cause
-        .iter()
-        .chain(&diagnosis.echoes)
-        .chain(&diagnosis.others);
+
     let state = match (&diagnosis.exit, diagnosis.state) {
         (Some(exit), _) => &exit.text,
-        (None, _) if current.any(|found| found.id == NO_QUORUM) => {
-            "etcd had no leader at the end of the log"
+        (None, _) if diagnosis.current().any(|found| found.id == NO_QUORUM) => {
+            "the member was not in contact with a leader at the end of the log"
         }
         (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
         (None, MemberState::Starting) => "etcd was not yet serving clients at the end of the log",

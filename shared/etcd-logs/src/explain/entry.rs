@@ -119,7 +119,7 @@ pub(super) fn link(reference: &str) -> Option<String> {
 }
 
 /// Wraps prose. A command in backticks stays on one line.
-pub(crate) fn wrap(text: &str, indent: &str) -> String {
+pub fn wrap(text: &str, indent: &str) -> String {
     let mut out = String::new();
     let mut used = 0;
     let mut in_code = false;

@@ -5,6 +5,5 @@
 mod entry;
 mod markdown;
 
-pub(crate) use entry::wrap;
-pub use entry::{explain, explain_list};
+pub use entry::{explain, explain_list, wrap};
 pub use markdown::catalogue_markdown;

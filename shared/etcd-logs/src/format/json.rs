@@ -53,6 +53,10 @@ pub(super) fn for_each_field<'t>(
 ) -> Option<()> {
     loop {
         text = text.strip_prefix(',').unwrap_or(text).trim_ascii_start();
+        // People replace the fields that they leave out of a report with an ellipsis.
+        if !text.starts_with('"') {
+            text = text.trim_start_matches(['…', '.', ',', ' ']);
+        }
         if text.starts_with('}') {
             return Some(());
         }

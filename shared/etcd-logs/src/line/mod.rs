@@ -7,6 +7,5 @@ mod redact;
 mod truncate;
 
 pub use log_line::{Format, Level, LogLine, Wrapper};
-pub(crate) use redact::sanitize;
-pub use redact::shown_setting;
+pub use redact::{sanitize, shown_setting};
 pub(crate) use truncate::truncate;

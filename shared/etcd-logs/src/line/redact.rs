@@ -40,7 +40,7 @@ pub fn shown_setting(name: &str, value: &str) -> String {
 
 /// Makes `text` safe to print. The result is one line of bounded length without passwords or keys, and
 /// without control characters, which a terminal would execute.
-pub(crate) fn sanitize(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     let mut out: String = text
         .chars()
         .take(SHOWN_CHARS)

@@ -5,7 +5,7 @@
 use std::io::Read;
 
 use super::export::{Entry, Table, journal_field, starts_journal_entry};
-use super::input::{clean, read_blocks};
+use super::input::{Filter, clean, read_blocks};
 use super::json_export::JsonExport;
 use super::layout::{Layout, continues, next_record, unframed, width};
 use super::segment::{Segment, join_by_member};
@@ -22,6 +22,7 @@ pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
     blank: Scanner<'c>,
     input: &mut dyn Read,
+    filter: Filter<'_>,
 ) -> Result<Vec<Segment<'c>>, LogError> {
     let mut reader = FileReader {
         router: Router {
@@ -40,7 +41,7 @@ pub(super) fn read_file<'c>(
         journal: None,
         table: None,
     };
-    let bytes = read_blocks(input, &mut |block| reader.block(block))?;
+    let bytes = read_blocks(input, filter, &mut |block| reader.block(block))?;
     reader.flush()?;
     let mut segments = Vec::new();
     for timeline in reader.router.timelines {

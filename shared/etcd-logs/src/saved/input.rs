@@ -3,33 +3,27 @@
 //! Turns bytes into blocks of whole lines of clean text.
 
 use std::borrow::Cow;
-use std::cell::Cell;
 use std::io::{self, Cursor, Read};
 
 use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
-use flate2::read::MultiGzDecoder;
 use memchr::{memchr, memchr3, memrchr};
 
-use crate::error::{LogError, MAX_EXPANSION, MAX_LINE_BYTES, MAX_UNPACKED_BYTES};
+use crate::error::{LogError, MAX_LINE_BYTES};
 
 /// Small enough to stay in the processor's cache between passes.
 const BLOCK_BYTES: usize = 192 * 1024;
 
+/// Can replace the first and the last block of a file, where people paste the output of other commands.
+pub type Filter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
+
 /// Calls `block` with consecutive blocks of whole lines, and returns the size of the text.
 pub(super) fn read_blocks(
     reader: &mut dyn Read,
+    filter: Filter<'_>,
     block: &mut dyn FnMut(&str) -> Result<(), LogError>,
 ) -> Result<u64, LogError> {
-    let stored = Cell::new(0);
-    let (mut start, mut reader) = peek(Counter {
-        reader,
-        bytes: &stored,
-    })?;
-    let is_gzip = start.starts_with(&[0x1f, 0x8b]);
-    if is_gzip {
-        (start, reader) = peek(MultiGzDecoder::new(reader))?;
-    }
+    let (mut start, mut reader) = peek(reader)?;
     let utf16 = match start.as_slice() {
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(UTF_16LE),
         [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => Some(UTF_16BE),
@@ -53,12 +47,6 @@ pub(super) fn read_blocks(
         let read =
             fill(&mut reader, &mut buffer[kept..kept + BLOCK_BYTES]).map_err(LogError::Read)?;
         total += read as u64;
-        if is_gzip
-            && (total > MAX_UNPACKED_BYTES
-                || total > stored.get().saturating_mul(MAX_EXPANSION).max(16 << 20))
-        {
-            return Err(LogError::UnpacksTooLarge);
-        }
         let fresh = &buffer[kept..kept + read];
         if kept + memchr(b'\n', fresh).unwrap_or(read) > MAX_LINE_BYTES {
             return Err(LogError::LineTooLong);
@@ -74,26 +62,21 @@ pub(super) fn read_blocks(
             // Strict validation is several times faster than the lossy conversion.
             let text = std::str::from_utf8(bytes)
                 .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
-            block(&clean(&text))?;
+            let text = clean(&text);
+            let is_edge = is_last || total == read as u64;
+            block(
+                is_edge
+                    .then(|| filter(&text))
+                    .flatten()
+                    .as_deref()
+                    .unwrap_or(&text),
+            )?;
             buffer.copy_within(end..kept + read, 0);
         }
         if is_last {
             return Ok(total);
         }
         kept = kept + read - end;
-    }
-}
-
-struct Counter<'r> {
-    reader: &'r mut dyn Read,
-    bytes: &'r Cell<u64>,
-}
-
-impl Read for Counter<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.reader.read(buffer)?;
-        self.bytes.set(self.bytes.get() + read as u64);
-        Ok(read)
     }
 }
 
@@ -129,12 +112,6 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
         ),
         (
             0,
-            b"\xfd7zXZ",
-            "xz-compressed data",
-            "xzcat FILE | kubectl etcd-health logs -",
-        ),
-        (
-            0,
             b"BZh",
             "bzip2-compressed data",
             "bzcat FILE | kubectl etcd-health logs -",
@@ -142,14 +119,14 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
         (
             0,
             b"PK\x03\x04",
-            "a zip archive",
-            "unzip -p FILE LOG | kubectl etcd-health logs -",
+            "a zip archive in a pipe or in another archive",
+            "kubectl etcd-health logs FILE.zip",
         ),
         (
-            257,
-            b"ustar",
-            "a tar archive",
-            "tar -xOf FILE LOG | kubectl etcd-health logs -",
+            0,
+            b"age-encryption.org/",
+            "an encrypted file",
+            "age --decrypt --identity KEY --output support.zip FILE",
         ),
         (
             0,

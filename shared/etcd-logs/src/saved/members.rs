@@ -5,11 +5,13 @@
 use std::cmp::Reverse;
 use std::io::Read;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::file::read_file;
+use super::input::Filter;
 use super::segment::{Segment, join_by_member};
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, Platform};
 use crate::diagnosis::LogDiagnosis;
 use crate::error::LogError;
 use crate::line::sanitize;
@@ -22,35 +24,85 @@ pub struct MemberLog {
     pub member: Option<String>,
     /// The files that contain its lines, oldest first.
     pub files: Vec<String>,
+    /// The member ID in any of the lines.
+    #[serde(skip)]
+    pub id: Option<u64>,
+    /// Whether the member serves clients and has a leader at the end of the log.
+    #[serde(skip)]
+    pub is_working: bool,
+    /// The time of the latest line that shows a leader.
+    #[serde(skip)]
+    pub leader_seen_at: Option<Timestamp>,
+    /// The IDs of the voting members, if the log lists them.
+    #[serde(skip)]
+    pub voters: Vec<u64>,
     #[serde(flatten)]
     pub diagnosis: LogDiagnosis,
+}
+
+impl MemberLog {
+    /// Whether the log only has the messages of other programs about etcd.
+    pub fn is_second_hand(&self) -> bool {
+        let stats = &self.diagnosis.window.stats;
+        stats.second_hand_lines == stats.recognized_lines
+    }
+}
+
+/// What is known about a log file apart from its contents.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogFile<'a> {
+    pub name: &'a str,
+    /// Evidence names its file only if there are several.
+    pub is_one_of_several: bool,
+    /// The pod or node, if the file's place in a bundle shows it.
+    pub member: Option<&'a str>,
+    pub platform: Option<Platform>,
 }
 
 /// Saved logs of any number of members, in any order.
 pub struct SavedLogs<'c> {
     catalogue: &'c Catalogue,
-    several_files: bool,
     segments: Vec<Segment<'c>>,
 }
 
 impl<'c> SavedLogs<'c> {
-    /// Prepares to read this many files. With more than one, evidence names its file.
-    pub fn new(catalogue: &'c Catalogue, files: usize) -> Self {
+    pub fn new(catalogue: &'c Catalogue) -> Self {
         Self {
             catalogue,
-            several_files: files > 1,
             segments: Vec::new(),
         }
+    }
+
+    /// Whether any file had lines that etcd itself wrote.
+    pub fn has_member_log(&self) -> bool {
+        let mut stats = self.segments.iter().map(|segment| &segment.scanner.stats);
+        stats.any(|stats| stats.recognized_lines > stats.second_hand_lines)
+    }
+
+    /// Adds the files that `other` has read.
+    pub fn extend(&mut self, other: Self) {
+        self.segments.extend(other.segments);
     }
 
     /// Reads one file to its end.
     ///
     /// # Errors
     /// If it is unreadable, is not an etcd log, or exceeds a limit.
-    pub fn read(&mut self, name: &str, input: &mut dyn Read) -> Result<(), LogError> {
-        let name = sanitize(name);
-        let blank = Scanner::new(self.catalogue, self.several_files.then(|| name.clone()));
-        for mut segment in read_file(self.catalogue, blank, input)? {
+    pub fn read(
+        &mut self,
+        file: LogFile<'_>,
+        input: &mut dyn Read,
+        filter: Filter<'_>,
+    ) -> Result<(), LogError> {
+        let name = sanitize(file.name);
+        let blank = Scanner::new(self.catalogue, file.is_one_of_several.then(|| name.clone()));
+        let mut segments = read_file(self.catalogue, blank, input, filter)?;
+        if let ([only], Some(member)) = (&mut segments[..], file.member) {
+            only.label = member.to_owned();
+        }
+        for mut segment in segments {
+            let stats = &mut segment.scanner.stats;
+            stats.platform = stats.platform.or(file.platform);
             segment.files.push(name.clone());
             self.segments.push(segment);
         }
@@ -65,13 +117,19 @@ impl<'c> SavedLogs<'c> {
         let mut members = Vec::new();
         for segment in join_by_member(self.segments)? {
             let label = Some(segment.label.as_str()).filter(|label| !label.is_empty());
+            let id = segment.scanner.member_id();
+            let member = label.or(segment.name()).or(id).map(sanitize);
+            let id = id.and_then(|id| u64::from_str_radix(id, 16).ok());
+            let scan = segment.scanner.finish();
+            let diagnosis = self.catalogue.diagnose_saved(&scan);
             members.push(MemberLog {
-                member: label
-                    .or(segment.name())
-                    .or(segment.scanner.member_id())
-                    .map(sanitize),
+                member,
                 files: segment.files,
-                diagnosis: self.catalogue.diagnose(&segment.scanner.finish()),
+                id,
+                is_working: diagnosis.is_working(&scan),
+                leader_seen_at: scan.leader_seen_at,
+                voters: scan.voters,
+                diagnosis,
             });
         }
         members.sort_by_cached_key(|log| {
@@ -93,7 +151,7 @@ impl Catalogue {
     /// # Errors
     /// See [`SavedLogs::read`].
     pub fn scan_reader(&self, mut input: impl Read) -> Result<Scan, LogError> {
-        let members = read_file(self, Scanner::new(self, None), &mut input)?;
+        let members = read_file(self, Scanner::new(self, None), &mut input, &mut |_| None)?;
         let scans = members.into_iter().map(|member| member.scanner.finish());
         scans
             .max_by_key(|scan| self.diagnose(scan).verdict)

@@ -12,9 +12,8 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
-mod report;
 mod segment;
 mod timeline;
 
-pub use members::{MemberLog, SavedLogs};
-pub use report::LogsReport;
+pub use input::Filter;
+pub use members::{LogFile, MemberLog, SavedLogs};

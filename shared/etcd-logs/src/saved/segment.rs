@@ -8,9 +8,6 @@ use crate::error::{LogError, MAX_MEMBERS};
 use crate::scan::Scanner;
 use crate::wrapper::log_stem;
 
-/// Concurrent goroutines can write their lines this far out of order.
-pub(super) const JITTER_SECONDS: i64 = 2;
-
 /// Scanned lines of one member, in time order.
 pub(super) struct Segment<'c> {
     pub(super) label: String,
@@ -20,14 +17,16 @@ pub(super) struct Segment<'c> {
 }
 
 impl Segment<'_> {
-    /// Whether `later` starts before this segment ends.
-    pub(super) fn overlaps(&self, later: &Self) -> bool {
-        let times = self
-            .scanner
-            .stats
-            .last_time
-            .zip(later.scanner.stats.first_time);
-        times.is_some_and(|(end, start)| start.as_second() + JITTER_SECONDS < end.as_second())
+    /// Whether `other` is a copy of some of this segment's lines. Bundles often have a log twice.
+    fn contains(&self, other: &Self) -> bool {
+        let (own, theirs) = (&self.scanner.stats, &other.scanner.stats);
+        let second = |time: Option<Timestamp>| time.map(Timestamp::as_second);
+        !other.files.is_empty()
+            && self.scanner.overlaps(&other.scanner)
+            && second(own.first_time) <= second(theirs.first_time)
+            && second(own.last_time) >= second(theirs.last_time)
+            && own.recognized_lines >= theirs.recognized_lines
+            && self.scanner.has_signatures_of(&other.scanner)
     }
 
     /// When in doubt the answer is no, because joining would let one member's recovery hide another
@@ -38,7 +37,10 @@ impl Segment<'_> {
         let id = equal(self.scanner.member_id(), later.scanner.member_id());
         let same_log = self.files.last().map(|file| log_stem(file))
             == later.files.last().map(|file| log_stem(file));
-        let ran_together = id == Some(false) && self.overlaps(later);
+        let overlaps = self.scanner.overlaps(&later.scanner);
+        // Times step back within one member's log, but a process that has exited writes no more lines.
+        let outlives_exit = overlaps && self.scanner.has_exited();
+        let ran_together = id == Some(false) && overlaps;
         if !self.label.is_empty() && !later.label.is_empty() {
             let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
             return self.label == later.label
@@ -47,7 +49,7 @@ impl Segment<'_> {
         !ran_together
             && name
                 .or(id)
-                .unwrap_or(same_log && self.label == later.label && !self.overlaps(later))
+                .unwrap_or(same_log && self.label == later.label && !outlives_exit)
     }
 
     pub(super) fn name(&self) -> Option<&str> {
@@ -70,7 +72,11 @@ pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segme
             .iter_mut()
             .rfind(|member| member.is_same_member(&segment))
         {
-            member.scanner.append(segment.scanner);
+            if segment.contains(member) {
+                member.scanner = segment.scanner;
+            } else if !member.contains(&segment) {
+                member.scanner.append(segment.scanner);
+            }
             member.files.extend(segment.files);
             member.files.dedup();
         } else if members.len() == MAX_MEMBERS {

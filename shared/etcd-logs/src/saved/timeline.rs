@@ -7,11 +7,11 @@
 
 use std::cmp::Ordering;
 
-use super::segment::{JITTER_SECONDS, Segment, join_by_member};
+use super::segment::{Segment, join_by_member};
 use crate::catalogue::Candidate;
 use crate::error::{LogError, MAX_MEMBERS};
 use crate::line::Format;
-use crate::scan::{Line, OtherMember, Scanner};
+use crate::scan::{JITTER_SECONDS, Line, OtherMember, Scanner, election_order};
 use crate::wrapper::Meta;
 
 /// The size of a batch. It may grow to four times this while the direction is unclear.
@@ -115,7 +115,7 @@ impl<'c> Timeline<'c> {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
         self.oldest_first = self.trend > 0;
-        let reversed = self.trend < 0 || self.trend == 0 && self.starts_backwards(&batch);
+        let reversed = self.trend < 0 || self.trend == 0 && self.is_backwards(&batch);
         if reversed {
             batch.reverse();
             self.switch_to(self.current.empty());
@@ -135,7 +135,9 @@ impl<'c> Timeline<'c> {
         self.switch_to(self.current.empty());
         if let Some(newer) = self.newer.take() {
             match self.finished.last_mut() {
-                Some(last) if last.is_same_member(&newer) && !last.overlaps(&newer) => {
+                Some(last)
+                    if last.is_same_member(&newer) && !last.scanner.overlaps(&newer.scanner) =>
+                {
                     last.scanner.append(newer.scanner)
                 }
                 _ => self.finished.push(newer),
@@ -146,14 +148,18 @@ impl<'c> Timeline<'c> {
         self.trend = -1;
     }
 
-    /// Whether etcd's startup messages are in reverse order. Without any time, that could also be the
-    /// end of one run and the start of the next.
-    fn starts_backwards(&self, batch: &[HeldLine]) -> bool {
-        let order = |line: &HeldLine| self.current.startup_order(&line.candidates);
-        let steps: Vec<u8> = batch.iter().filter_map(order).collect();
-        self.held_times.iter().any(Option::is_some)
-            && steps.first() > steps.last()
-            && steps.is_sorted_by(|a, b| a >= b)
+    /// Decides the direction of lines whose times do not show it, from the order in which etcd logs
+    /// an election and a start.
+    fn is_backwards(&self, batch: &[HeldLine]) -> bool {
+        let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
+        let terms = trend(elections.iter().map(|(term, _)| term));
+        // Without any time, reversed startup lines could also be the end of one run and the start of the next.
+        let has_time = self.held_times.iter().any(Option::is_some);
+        let steps = batch
+            .iter()
+            .filter_map(|line| self.current.startup_order(&line.candidates));
+        let stages = trend(elections.iter()) + trend(steps);
+        terms < 0 || terms == 0 && has_time && stages < 0
     }
 
     #[inline]
@@ -210,4 +216,10 @@ fn clock_of(format: Format) -> usize {
         Format::ZapConsole => 2,
         _ => 3,
     }
+}
+
+/// Returns the number of increases minus the number of decreases.
+fn trend<T: Ord>(values: impl Iterator<Item = T> + Clone) -> i64 {
+    let pairs = values.clone().zip(values.skip(1));
+    pairs.map(|(value, next)| next.cmp(&value) as i64).sum()
 }

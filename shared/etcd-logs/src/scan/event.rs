@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use jiff::Timestamp;
+
+use super::join::JITTER_SECONDS;
 use super::matches::{captured, find};
+use super::raft::{term_in, writer_id};
 use super::run::Run;
 use super::scanner::{OtherMember, Scanner};
 use super::tally::Tally;
 use super::types::{Line, Writer};
 use crate::catalogue::{Candidate, Event, EventKind, OverWhen, version_numbers};
+use crate::error::MAX_MEMBERS;
 use crate::format::Record;
 use crate::line::{Format, sanitize};
 
@@ -20,11 +25,7 @@ impl Scanner<'_> {
             .event(event)
             .is_some_and(|event| event.event == EventKind::Consistent)
             && self.run.active.0.is_empty()
-            && self
-                .run
-                .events
-                .iter()
-                .any(|(event, _)| *event == OverWhen::Consistent)
+            && self.run.resolution(OverWhen::Consistent).is_some()
     }
 
     /// The position of a line with these candidates among the lines of a successful start.
@@ -45,6 +46,7 @@ impl Scanner<'_> {
         // etcd logs the ID 0 until it knows its own.
         if let Some(id) = record
             .field("local-member-id")
+            .or_else(|| writer_id(&record.message).map(Into::into))
             .filter(|id| id != "0" && id.len() <= 16)
             && *self.run.member_id.get_or_insert_with(|| id.to_string()) != id
         {
@@ -88,43 +90,71 @@ impl Scanner<'_> {
             self.stats.platform = self.stats.platform.or(event.platform);
             return false;
         }
+        if event.event == EventKind::LeaderActivity {
+            self.run.mark_leader_seen(catalogue, self.time);
+            return false;
+        }
         let number = line.number;
         let values = captured(std::slice::from_ref(text), record);
         let peer = values.get("peer").map(String::as_str);
         self.bare_messages |= record.header.format == Format::Plain
             && text.pattern.find_whole(&record.message, &mut |_, _| ())
             && !line.meta.producer.is_second_hand()
-            && event.event != EventKind::Datastore;
+            && !matches!(event.event, EventKind::Datastore | EventKind::Configured);
         match event.event {
             EventKind::Start => self.start(event.step, number, record),
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
-                    self.run.resolve(catalogue, OverWhen::Datastore, None);
+                    self.run
+                        .resolve(catalogue, OverWhen::Datastore, None, self.time);
                 }
-                self.run.resolve(catalogue, OverWhen::Ready, None);
+                self.run
+                    .resolve(catalogue, OverWhen::Ready, None, self.time);
                 self.run.become_ready(number, self.time);
             }
             EventKind::ClientWorks => {
-                self.run.resolve(catalogue, OverWhen::Ready, None);
+                self.run
+                    .resolve(catalogue, OverWhen::Ready, None, self.time);
                 self.run.mark_working();
             }
             EventKind::Defragmented if has_freed_space(record) => {
-                self.run.resolve(catalogue, OverWhen::Defragmented, None)
+                self.run
+                    .resolve(catalogue, OverWhen::Defragmented, None, self.time)
             }
             EventKind::Consistent => {
-                self.run.resolve(catalogue, OverWhen::Consistent, None);
+                self.run
+                    .resolve(catalogue, OverWhen::Consistent, None, self.time);
+                self.run.mark_working();
+                self.look_for_work(line.text);
+            }
+            EventKind::Leader if !self.precedes(record, self.run.leadership.missed_at) => {
+                self.run
+                    .resolve(catalogue, OverWhen::Leader, None, self.time);
+                self.run.mark_leader_seen(catalogue, self.time);
+                self.run.leadership.elected_term = term_in(&record.message);
                 self.run.mark_working();
             }
-            EventKind::Leader => {
-                self.run.resolve(catalogue, OverWhen::Leader, None);
-                self.run.mark_working();
+            EventKind::Leaderless => self.count_leaderless(line, record),
+            EventKind::PublishTimeout if self.run.leadership.has_leader != Some(true) => {
+                self.count_leaderless(line, record)
             }
-            // A member that shuts down gives up its leader.
-            EventKind::Leaderless if self.run.summary.signal.is_none() => {
-                let tally = self.run.active.0.entry(catalogue.no_quorum);
-                tally
-                    .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
-                    .add(line, self.time, 0, None);
+            EventKind::SnapshotApplied => {
+                self.run
+                    .resolve(catalogue, OverWhen::Applied, None, self.time)
+            }
+            EventKind::Configured => {
+                self.run
+                    .resolve(catalogue, OverWhen::Configured, None, self.time)
+            }
+            EventKind::Voters => {
+                let ids = values
+                    .get("voters")
+                    .into_iter()
+                    .flat_map(|ids| ids.split(' '));
+                self.voters = ids
+                    .filter_map(|id| id.parse().ok())
+                    .take(MAX_MEMBERS)
+                    .collect();
             }
             EventKind::Exit if !self.run.crashed() => {
                 self.record_failure(number, record, &[], Writer::Supervisor)
@@ -138,9 +168,12 @@ impl Scanner<'_> {
                     catalogue,
                     OverWhen::Peer,
                     peer.or((!record.truncated).then_some("")),
+                    self.time,
                 );
             }
-            EventKind::Disarmed => self.run.resolve(catalogue, OverWhen::Disarm, None),
+            EventKind::Disarmed => self
+                .run
+                .resolve(catalogue, OverWhen::Disarm, None, self.time),
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
@@ -169,6 +202,33 @@ impl Scanner<'_> {
             }
         }
         true
+    }
+
+    /// Whether the line was written before `time`. Only zap's times are precise enough to compare.
+    fn precedes(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
+        let times = self
+            .time
+            .zip(time)
+            .filter(|_| record.header.format.is_zap());
+        times.is_some_and(|(own, other)| {
+            own < other && other.duration_since(own).as_secs() <= JITTER_SECONDS
+        })
+    }
+
+    fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
+        // A member that shuts down gives up its leader.
+        if self.run.summary.signal.is_some() || self.precedes(record, self.run.leadership.seen_at) {
+            return;
+        }
+        let leadership = &mut self.run.leadership;
+        leadership.mark_leaderless(self.time);
+        // A request for votes already has the term of the leader that it may elect.
+        let term = term_in(&record.message).filter(|_| !record.message.contains("MsgVote"));
+        leadership.leaderless_term = leadership.leaderless_term.max(term);
+        let tally = self.run.active.0.entry(self.catalogue.no_quorum);
+        tally
+            .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
+            .add(line, self.time, 0, None);
     }
 
     /// Continues the start that is in progress, or begins a new run.

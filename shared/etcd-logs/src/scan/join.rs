@@ -7,7 +7,28 @@ use super::run::Run;
 use super::scanner::Scanner;
 use crate::catalogue::Event;
 
+/// Concurrent goroutines can write their lines this far out of order.
+pub(crate) const JITTER_SECONDS: i64 = 2;
+
 impl Scanner<'_> {
+    /// Whether `later` starts before this segment ends.
+    pub(crate) fn overlaps(&self, later: &Self) -> bool {
+        let times = self.stats.last_time.zip(later.stats.first_time);
+        times.is_some_and(|(end, start)| start.as_second() + JITTER_SECONDS < end.as_second())
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        self.run.crashed() || self.run.summary.signal.is_some()
+    }
+
+    /// Whether this segment also shows the exit and the active problems of `other`.
+    pub(crate) fn has_signatures_of(&self, other: &Self) -> bool {
+        let has = |number| {
+            self.run.active.0.contains_key(&number) || self.run.resolved.0.contains_key(&number)
+        };
+        other.run.active.numbers().all(has) && (self.has_exited() || !other.has_exited())
+    }
+
     /// A scanner with the same settings that has read nothing.
     pub(crate) fn empty(&self) -> Self {
         Self::new(self.catalogue, self.file.clone())
@@ -23,8 +44,12 @@ impl Scanner<'_> {
 
     /// Adds the segment that follows this one in time.
     pub(crate) fn append(&mut self, mut later: Self) {
+        let overlaps = self.overlaps(&later);
+        if !later.voters.is_empty() {
+            self.voters = later.voters;
+        }
         if let Some(opening) = later.opening {
-            self.run.continue_with(self.catalogue, opening);
+            self.run.continue_with(self.catalogue, opening, overlaps);
             let same_start = self.run.continues_with(later.first_step);
             if self.stats.starts == 0 {
                 self.first_step = later.first_step;
@@ -43,7 +68,7 @@ impl Scanner<'_> {
             self.history.absorb(later.history);
             self.restarts.append(later.restarts);
         } else {
-            self.run.continue_with(self.catalogue, later.run);
+            self.run.continue_with(self.catalogue, later.run, overlaps);
         }
 
         let (stats, more) = (&mut self.stats, later.stats);

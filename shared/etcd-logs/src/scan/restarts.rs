@@ -38,7 +38,15 @@ impl Restarts {
     }
 
     pub(super) fn append(&mut self, later: Self) {
-        later.0.into_iter().for_each(|start| self.push(start));
+        for start in later.0 {
+            // Two copies of one log have the same starts.
+            let is_copy = |(known, _): &(Evidence, bool)| {
+                known.file != start.0.file && known.time.is_some() && known.time == start.0.time
+            };
+            if !self.0.iter().any(is_copy) {
+                self.push(start);
+            }
+        }
     }
 
     fn push(&mut self, start: (Evidence, bool)) {

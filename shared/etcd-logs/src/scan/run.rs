@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::raft::Leadership;
 use super::tally::{MAX_PEERS, Tallies};
 use super::types::{Evidence, PanicTrace, RunSummary};
+use super::unknown_errors::UnknownErrors;
 use crate::catalogue::{Catalogue, OverWhen, Signature};
 
 /// etcd probes a peer every four seconds, and the result can be older by the response time.
@@ -18,6 +20,14 @@ const ALARM_EVENTS: [OverWhen; 4] = [
     OverWhen::Defragmented,
     OverWhen::Consistent,
 ];
+
+/// The latest occurrence of an event that resolves problems.
+#[derive(Clone, Debug)]
+pub(super) struct Resolution {
+    event: OverWhen,
+    peer: Option<String>,
+    time: Option<Timestamp>,
+}
 
 /// The scanner's state for one run of the process, from its start to its exit.
 #[derive(Clone, Debug, Default)]
@@ -36,8 +46,10 @@ pub(super) struct Run {
     /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
     pub(super) ready_time: Option<Timestamp>,
-    /// The events seen, each with its peer. They also apply to an earlier segment of the same run.
-    pub(super) events: Vec<(OverWhen, Option<String>)>,
+    /// These also apply to the other segments of the same run.
+    pub(super) events: Vec<Resolution>,
+    pub(super) leadership: Leadership,
+    pub(super) unknown_errors: UnknownErrors,
     /// When each peer was last connected, unless it was lost since.
     pub(super) connected: BTreeMap<String, Timestamp>,
 }
@@ -74,6 +86,8 @@ impl Run {
         self.summary.failure = None;
         self.summary.unreadable_warnings = 0;
         self.ready_time = time;
+        self.unknown_errors = UnknownErrors::default();
+        self.leadership.has_leader = Some(true);
         self.mark_working();
     }
 
@@ -84,14 +98,30 @@ impl Run {
         self.summary.unmatched_error = None;
     }
 
+    /// Notes a line that would not have been written without a leader.
+    pub(super) fn mark_leader_seen(&mut self, catalogue: &Catalogue, time: Option<Timestamp>) {
+        if self.leadership.is_leaderless() {
+            self.resolve(catalogue, OverWhen::Leader, None, time);
+        }
+        (self.leadership.has_leader, self.leadership.seen_at) = (Some(true), time);
+    }
+
+    pub(super) fn resolution(&self, event: OverWhen) -> Option<&Resolution> {
+        self.events.iter().find(|known| known.event == event)
+    }
+
+    pub(super) fn time_of(&self, event: OverWhen) -> Option<Timestamp> {
+        self.resolution(event)?.time
+    }
+
     /// Takes over the alarms of an earlier run, except those that this run has seen end.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
-            if self.events.contains(&(event, None)) {
-                earlier.resolve(catalogue, event, None);
-            } else if earlier.events.contains(&(event, None)) {
+            if let Some(known) = self.resolution(event) {
+                earlier.resolve(catalogue, event, None, known.time);
+            } else if let Some(known) = earlier.resolution(event) {
                 // The run before `earlier` may be in a segment that is joined later.
-                self.events.push((event, None));
+                self.events.push(known.clone());
             }
         }
         let is_alarm = |number: &usize| {
@@ -109,10 +139,27 @@ impl Run {
         self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
     }
 
-    /// Adds later lines of the same run that were scanned separately.
-    pub(super) fn continue_with(&mut self, catalogue: &Catalogue, later: Self) {
-        for (event, peer) in &later.events {
-            self.resolve(catalogue, *event, peer.as_deref());
+    /// Adds later lines of the same run that were scanned separately. If the two segments overlap in
+    /// time, the events of each one resolve only the older problems of the other.
+    pub(super) fn continue_with(&mut self, catalogue: &Catalogue, mut later: Self, overlaps: bool) {
+        for known in self
+            .events
+            .iter()
+            .filter(|known| overlaps && known.time.is_some())
+        {
+            later.resolve_until(catalogue, known.event, known.peer.as_deref(), known.time);
+        }
+        for Resolution { event, peer, time } in &later.events {
+            self.remember(*event, peer.as_deref(), *time);
+            self.resolve_until(
+                catalogue,
+                *event,
+                peer.as_deref(),
+                time.filter(|_| overlaps),
+            );
+        }
+        if later.leadership.seen_at > self.leadership.missed_at {
+            self.mark_leader_seen(catalogue, later.leadership.seen_at);
         }
         if let Some(line) = later.summary.ready_line {
             self.become_ready(line, later.ready_time);
@@ -123,6 +170,7 @@ impl Run {
         self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
         if self.summary.signal.is_none() || later.has_outcome() {
             self.active.absorb(later.active);
+            self.unknown_errors.append(later.unknown_errors);
             self.resolved.absorb(later.resolved);
             self.summary.unreadable_warnings += later.summary.unreadable_warnings;
             self.summary.unmatched_warnings += later.summary.unmatched_warnings;
@@ -140,6 +188,10 @@ impl Run {
         }
         if !later.panics.is_empty() {
             self.panics = later.panics;
+        }
+        self.leadership.merge(later.leadership);
+        if overlaps && self.leadership.has_newer_leader() {
+            self.resolve(catalogue, OverWhen::Leader, None, self.leadership.seen_at);
         }
         self.summary.last_line = later.summary.last_line;
         self.member_id = later.member_id.or(self.member_id.take());
@@ -183,19 +235,46 @@ impl Run {
 
     /// Marks the problems that `event` ends as resolved. A peer's return resolves only those that name that
     /// peer or no peer.
-    pub(super) fn resolve(&mut self, catalogue: &Catalogue, event: OverWhen, peer: Option<&str>) {
-        if self.events.len() < 2 * MAX_PEERS
-            && !self
-                .events
-                .iter()
-                .any(|(known, about)| (*known, about.as_deref()) == (event, peer))
-        {
-            self.events.push((event, peer.map(str::to_owned)));
+    pub(super) fn resolve(
+        &mut self,
+        catalogue: &Catalogue,
+        event: OverWhen,
+        peer: Option<&str>,
+        time: Option<Timestamp>,
+    ) {
+        self.remember(event, peer, time);
+        self.resolve_until(catalogue, event, peer, None);
+    }
+
+    fn remember(&mut self, event: OverWhen, peer: Option<&str>, time: Option<Timestamp>) {
+        let is_same =
+            |known: &&mut Resolution| (known.event, known.peer.as_deref()) == (event, peer);
+        if let Some(known) = self.events.iter_mut().find(is_same) {
+            known.time = known.time.max(time);
+        } else if self.events.len() < 2 * MAX_PEERS {
+            self.events.push(Resolution {
+                event,
+                peer: peer.map(str::to_owned),
+                time,
+            });
         }
+    }
+
+    /// Problems that were logged after `until` stay active.
+    fn resolve_until(
+        &mut self,
+        catalogue: &Catalogue,
+        event: OverWhen,
+        peer: Option<&str>,
+        until: Option<Timestamp>,
+    ) {
         match event {
             OverWhen::Disarm | OverWhen::Datastore => self.summary.alarm_unconfirmed = false,
             // etcd 3.4 logs the broken streams of a restarting peer as errors.
-            OverWhen::Peer => self.summary.unmatched_error = None,
+            OverWhen::Peer => {
+                self.summary.unmatched_error = None;
+                self.unknown_errors.resolve_peer_errors();
+            }
             _ => {}
         }
         if matches!(event, OverWhen::Defragmented | OverWhen::Consistent)
@@ -216,6 +295,9 @@ impl Run {
             let Some(tally) = self.active.0.get_mut(&number) else {
                 continue;
             };
+            if until.is_some() && tally.last_time() > until {
+                continue;
+            }
             if let Some(peer) = peer {
                 let named = tally.peers.remove(peer);
                 if !tally.peers.is_empty() || !named && !tally.anonymous {

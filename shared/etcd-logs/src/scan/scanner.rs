@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::crash_site;
 use super::restarts::Restarts;
@@ -17,6 +17,8 @@ use crate::wrapper::{Joiner, Producer, unwrap_line};
 const MAX_FUNCTIONS: usize = 8;
 /// This many unknown warnings about failures count as an unknown error.
 const REPEATED_WARNINGS: u64 = 5;
+/// A member without a leader starts an election at least this often, with usual timeouts.
+const ELECTION_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 /// Routine messages that only a member with a leader writes. They make up most of a quiet log, so
 /// they are not events: they are searched for only until one is found.
 const SIGNS_OF_WORK: &[&str] = &[
@@ -92,6 +94,7 @@ pub(crate) struct Scanner<'c> {
     pub(super) previous: Option<Run>,
     pub(super) run: Run,
     pub(super) restarts: Restarts,
+    pub(super) voters: Vec<u64>,
     /// Whether the log shows the starts of k3s or RKE2, which then count instead of etcd's.
     pub(super) is_hosted: bool,
     /// The time of the current line.
@@ -121,6 +124,7 @@ impl<'c> Scanner<'c> {
             previous: None,
             run: Run::new(0, 1),
             restarts: Restarts::default(),
+            voters: Vec::new(),
             is_hosted: false,
             time: None,
             collected_later: false,
@@ -151,7 +155,11 @@ impl<'c> Scanner<'c> {
             self.stats.recognized_lines += 1;
             self.run.continued_after_failure = true;
             let run = &self.run.summary;
-            if !run.works || run.unmatched_error.is_some() || run.unmatched_warnings > 0 {
+            if !run.works
+                || run.unmatched_error.is_some()
+                || run.unmatched_warnings > 0
+                || self.run.leadership.is_leaderless()
+            {
                 self.look_for_work(line.text);
             }
             return None;
@@ -160,9 +168,21 @@ impl<'c> Scanner<'c> {
     }
 
     #[cold]
-    fn look_for_work(&mut self, text: &str) {
+    pub(super) fn look_for_work(&mut self, text: &str) {
         if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
             self.run.mark_working();
+        }
+        // A compaction goes through raft, but a starting member replays old ones, and one that is in
+        // progress can finish after the leader was lost.
+        let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
+        let since_election = self.time.zip(self.run.leadership.missed_at);
+        let is_new = text.contains("compact tree index")
+            || text.contains("store.index: compact")
+            || text.contains("finished scheduled compaction")
+                && since_election
+                    .is_none_or(|(now, then)| now.duration_since(then) > ELECTION_INTERVAL);
+        if is_new && !is_starting {
+            self.run.mark_leader_seen(self.catalogue, self.time);
         }
     }
 
@@ -215,7 +235,7 @@ impl<'c> Scanner<'c> {
         self.stats.second_hand_lines += u64::from(recognized && is_second_hand);
         let is_unexplained = !matched && self.run.summary.signal.is_none();
         if is_unexplained {
-            self.note_unexplained(&record, producer);
+            self.note_unexplained(line.number, &record, producer);
         }
         // `systemctl status` replaces the middle of a long line with dots.
         let is_ellipsized = is_unexplained
@@ -239,17 +259,19 @@ impl<'c> Scanner<'c> {
     }
 
     /// Keeps what a line that matched nothing may say about a problem.
-    fn note_unexplained(&mut self, record: &Record<'_>, producer: Producer) {
-        let run = &mut self.run.summary;
-        let is_error = match record.header.level {
-            Some(Level::Warning) if record.field("error").is_some_and(|e| !is_disconnect(&e)) => {
-                run.unmatched_warnings += 1;
-                run.unmatched_warnings >= REPEATED_WARNINGS
+    fn note_unexplained(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
+        let is_warning = record.header.level == Some(Level::Warning)
+            && record
+                .field("error")
+                .is_some_and(|error| !is_disconnect(&error));
+        if is_warning || record.header.level >= Some(Level::Error) {
+            let evidence = self.evidence(number, record);
+            self.run.unknown_errors.add(record, &evidence);
+            let run = &mut self.run.summary;
+            run.unmatched_warnings += u64::from(is_warning);
+            if !is_warning || run.unmatched_warnings >= REPEATED_WARNINGS {
+                run.unmatched_error = Some(evidence.text);
             }
-            level => level >= Some(Level::Error),
-        };
-        if is_error {
-            run.unmatched_error = Some(record.summary());
         } else if producer == Producer::Etcd && record.header.format == Format::Plain {
             self.bare_message.0 = self.stats.lines;
             truncate(&record.message, 1024).clone_into(&mut self.bare_message.1);
@@ -371,6 +393,9 @@ impl<'c> Scanner<'c> {
                 .collect(),
             earlier: earlier.hits(catalogue, true).collect(),
             panics: run.panics,
+            unknown_errors: run.unknown_errors.recurring(self.stats.last_time),
+            leader_seen_at: run.leadership.seen_at,
+            voters: self.voters,
             identity: self.identity,
             restarting,
             stats: self.stats,

@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 
+use jiff::{SignedDuration, Timestamp};
+
 use super::matches::{PEER_FIELDS, captured, find, find_in_fragment};
 use super::scanner::Scanner;
 use super::tally::Tally;
 use super::types::{Evidence, Failure, Line, PanicTrace, SignatureMatch, Writer};
-use crate::catalogue::{Candidate, Platform, Severity, Signature, TextKind};
+use crate::catalogue::{Candidate, NO_LEADER, OverWhen, Platform, Severity, Signature, TextKind};
 use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
@@ -15,6 +17,8 @@ use crate::wrapper::Producer;
 const LAST_FATAL_RANK: u8 = 20;
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
+/// The time allowed for defragmenting the other members and disarming the alarm.
+const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
@@ -30,6 +34,7 @@ impl Scanner<'_> {
         let is_fatal = record.header.is_fatal()
             && (!is_client || self.stats.platform == Some(Platform::Rancher));
         let mut ends_process = is_fatal;
+        let mut is_expected = false;
         for candidate in line.candidates {
             let Candidate::Signature(signature, text) = *candidate else {
                 continue;
@@ -49,6 +54,10 @@ impl Scanner<'_> {
             let is_found = find(&entry.texts[text], record, &mut capture)
                 || find_in_fragment(&entry.texts[text], record);
             if is_not_about_etcd || !is_found {
+                continue;
+            }
+            if self.is_pending_disarm(entry, record) {
+                is_expected = true;
                 continue;
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
@@ -84,7 +93,21 @@ impl Scanner<'_> {
             self.count(line, record, &found, peer.as_deref());
         }
         self.found = found;
-        !self.found.is_empty()
+        is_expected || !self.found.is_empty()
+    }
+
+    /// Whether a line reports NOSPACE shortly after a defragmentation. The alarm stays active until
+    /// every member is defragmented, so such a line does not show that the repair failed.
+    fn is_pending_disarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
+        let is_recent =
+            |(now, then): (Timestamp, Timestamp)| now.duration_since(then) < DISARM_DELAY;
+        self.run.summary.alarm_unconfirmed
+            && signature.over_when.contains(&OverWhen::Defragmented)
+            && !record.message.contains("raising alarm")
+            && self
+                .time
+                .zip(self.run.time_of(OverWhen::Defragmented))
+                .is_some_and(is_recent)
     }
 
     pub(super) fn evidence(&self, number: u64, record: &Record<'_>) -> Evidence {
@@ -107,8 +130,10 @@ impl Scanner<'_> {
         let line = record.header;
         let evidence = self.evidence(number, record);
         // The journal can list an exit before the last lines of the process.
-        let says_less =
-            |known: &mut Failure| known.writer == Writer::Supervisor && known.ids.is_empty();
+        let says_less = |known: &mut Failure| {
+            known.evidence.text.is_empty()
+                || known.writer == Writer::Supervisor && known.ids.is_empty()
+        };
         self.run.summary.failure.take_if(says_less);
         if line.format == Format::GoPanic {
             self.tracing = true;
@@ -178,6 +203,9 @@ impl Scanner<'_> {
             self.run.connected.remove(peer);
         }
         for (one, signature) in found.iter().zip(signatures()) {
+            if signature.id == NO_LEADER {
+                self.run.leadership.mark_leaderless(self.time);
+            }
             if signature.group == 'E' {
                 self.note_ids(signature, record);
             }
@@ -191,6 +219,11 @@ impl Scanner<'_> {
                 .entry(one.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, one.text, peer);
+            if signature.group == 'I'
+                && let Some(host) = rejected_host(record)
+            {
+                tally.note_client(&host);
+            }
             // klog writes no year, so the previous line's time decides when this one is outdated.
             if line.meta.producer == Producer::Client
                 && self.time.is_none()
@@ -231,4 +264,14 @@ impl Scanner<'_> {
             _ => {}
         }
     }
+}
+
+/// Returns the remote host of a rejected connection.
+fn rejected_host(record: &Record<'_>) -> Option<String> {
+    let in_message = || {
+        let (_, rest) = record.message.split_once(" from ")?;
+        Some(rest.split(' ').next()?.trim_matches(['"', ':']).into())
+    };
+    let address = record.field("remote-addr").or_else(in_message)?;
+    Some(address.rsplit_once(':')?.0.to_owned())
 }

@@ -51,6 +51,7 @@ pub(super) struct Tally {
     /// The last line for each of the signature's texts, which capture different values. Oldest first.
     latest: Vec<(usize, Sample)>,
     pub(super) peers: BTreeSet<String>,
+    clients: BTreeSet<String>,
     /// Whether some lines name no peer.
     pub(super) anonymous: bool,
     pub(super) together: BTreeSet<usize>,
@@ -70,6 +71,7 @@ impl Tally {
             },
             latest: Vec::new(),
             peers: BTreeSet::new(),
+            clients: BTreeSet::new(),
             anonymous: false,
             together: BTreeSet::new(),
             recent: VecDeque::new(),
@@ -119,7 +121,22 @@ impl Tally {
         }
     }
 
-    fn merge(&mut self, later: Self) {
+    pub(super) fn note_client(&mut self, host: &str) {
+        if self.clients.len() < MAX_PEERS && !self.clients.contains(host) {
+            self.clients.insert(sanitize(host));
+        }
+    }
+
+    pub(super) fn last_time(&self) -> Option<Timestamp> {
+        self.recent.back().copied()
+    }
+
+    fn merge(&mut self, mut later: Self) {
+        // Segments can overlap in time.
+        if later.last_time().is_some() && later.last_time() < self.last_time() {
+            std::mem::swap(self, &mut later);
+        }
+        later.clients.iter().for_each(|host| self.note_client(host));
         self.count += later.count;
         self.anonymous |= later.anonymous;
         self.together.extend(later.together);
@@ -150,6 +167,7 @@ impl Tally {
                 .map(|(name, value)| (name.to_owned(), sanitize(&value)))
                 .collect(),
             peers: self.peers.into_iter().collect(),
+            clients: self.clients.into_iter().collect(),
             together_with: self
                 .together
                 .into_iter()
@@ -192,9 +210,6 @@ impl Tallies {
     }
 
     pub(super) fn last_time(&self) -> Option<Timestamp> {
-        self.0
-            .values()
-            .filter_map(|tally| tally.recent.back().copied())
-            .max()
+        self.0.values().filter_map(Tally::last_time).max()
     }
 }

@@ -38,6 +38,8 @@ pub struct Hit {
     pub captured: BTreeMap<String, String>,
     /// Ids of the members the lines are about.
     pub peers: Vec<String>,
+    /// The hosts whose connections were rejected.
+    pub clients: Vec<String>,
     /// Other signatures found in the same lines.
     pub together_with: Vec<String>,
     /// A later event resolved the problem, such as an election or the return of the peer.
@@ -56,6 +58,7 @@ impl Hit {
             last: last.clone(),
             captured: BTreeMap::new(),
             peers: Vec::new(),
+            clients: Vec::new(),
             together_with: Vec::new(),
             over: false,
             recent: Vec::new(),
@@ -192,6 +195,12 @@ pub struct Scan {
     pub hits: Vec<Hit>,
     /// The signatures in earlier runs.
     pub earlier: Vec<Hit>,
+    /// Recurring errors of the diagnosed run that match no signature.
+    pub unknown_errors: Vec<Hit>,
+    /// The time of the latest line that shows a leader.
+    pub leader_seen_at: Option<Timestamp>,
+    /// The IDs of the voting members, if raft listed them.
+    pub voters: Vec<u64>,
     /// Up to four panics of that run.
     pub panics: Vec<PanicTrace>,
     pub identity: Identity,

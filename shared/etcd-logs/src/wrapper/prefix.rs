@@ -150,6 +150,12 @@ pub(crate) fn log_stem(path: &str) -> &str {
             return pod;
         }
     }
+    // Rancher's log collector and must-gather save the previous container's log under these names.
+    for suffix in ["-previous", "/previous.log", "/current.log"] {
+        if let Some(stem) = path.strip_suffix(suffix) {
+            return stem;
+        }
+    }
     let name_at = path.rfind(['/', '\\']).map_or(0, |at| at + 1);
     let (directory, name) = path.split_at(name_at);
     match name.split_once(".log") {

@@ -36,7 +36,7 @@ fn a_defragmentation_does_not_prove_that_an_alarm_is_gone() {
         full("3.6.14")
             + &defragmented(-5_000_000)
             + &zap(
-                4,
+                400,
                 "warn",
                 "failed to apply request",
                 r#","error":"etcdserver: no space""#,
@@ -44,7 +44,14 @@ fn a_defragmentation_does_not_prove_that_an_alarm_is_gone() {
     ] {
         assert_eq!(cause(&diagnose(&log)), "nospace", "{log}");
     }
-    let freed = diagnose(full("3.6.14") + &defragmented(-5_000_000));
+    // Writes fail until the other members are defragmented too.
+    let rejected = zap(
+        9,
+        "warn",
+        "failed to apply request",
+        r#","error":"etcdserver: no space""#,
+    );
+    let freed = diagnose(full("3.6.14") + &defragmented(-5_000_000) + &rejected);
     assert_eq!((freed.verdict, cause(&freed)), (Verdict::Unknown, ""));
     assert!(freed.notes[0].text.contains("disarmed"));
 }

@@ -39,7 +39,7 @@ const FAILURES: &[(&str, Verdict, &str, &str)] = &[
         "no-leader",
         Damaged,
         "no-quorum",
-        "etcd had no leader at the end",
+        "not in contact with a leader at the end",
     ),
     (
         "stopped-in-a-loop",

@@ -29,20 +29,6 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
 }
 
 #[test]
-fn gzip_that_expands_too_much_or_is_incomplete_is_refused() {
-    let megabyte = shapes::gzip(format!("\x1b[{}m\n", "0".repeat(1 << 20)).as_bytes());
-    assert!(matches!(
-        read(megabyte.repeat(100)),
-        Err(LogError::UnpacksTooLarge)
-    ));
-    let whole = shapes::gzip((ready(0) + &crash(1)).as_bytes());
-    assert!(matches!(
-        read(&whole[..whole.len() - 30]),
-        Err(LogError::Read(_))
-    ));
-}
-
-#[test]
 fn a_line_longer_than_a_block_is_read() {
     let fields = format!(
         r#","request":"{}","error":"wal: crc mismatch""#,
@@ -78,8 +64,10 @@ fn control_characters_do_not_reach_the_output() {
 }
 
 pub fn assert_printable(members: &[MemberLog]) {
-    let report = etcd_logs::LogsReport::new(members).unwrap();
-    let output = report.text() + &serde_json::to_string(&report).unwrap();
+    let sections = members
+        .iter()
+        .map(|log| etcd_logs::report_text(&log.diagnosis, "log"));
+    let output = String::from_iter(sections) + &serde_json::to_string(members).unwrap();
     assert!(
         !output.contains(|c| c != '\n' && base::human::controls_terminal(c)),
         "{output:?}"

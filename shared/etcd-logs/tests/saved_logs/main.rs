@@ -5,15 +5,19 @@
 
 mod alarms;
 mod causes;
+mod evidence;
 mod excerpts;
 mod failures;
 mod limits;
 mod members;
+mod order;
 mod properties;
 mod shapes;
 mod states;
 
-use etcd_logs::{LogDiagnosis, LogError, MemberLog, MemberState, SavedLogs, Verdict, catalogue};
+use etcd_logs::{
+    LogDiagnosis, LogError, LogFile, MemberLog, MemberState, SavedLogs, Verdict, catalogue,
+};
 
 /// A log that a real etcd wrote.
 fn captured(name: &str) -> String {
@@ -65,9 +69,14 @@ fn reversed(log: &str) -> String {
 }
 
 fn read_files(files: &[(&str, impl AsRef<[u8]>)]) -> Result<Vec<MemberLog>, LogError> {
-    let mut logs = SavedLogs::new(catalogue().unwrap(), files.len());
+    let mut logs = SavedLogs::new(catalogue().unwrap());
     for (name, bytes) in files {
-        logs.read(name, &mut bytes.as_ref())?;
+        let file = LogFile {
+            name,
+            is_one_of_several: files.len() > 1,
+            ..LogFile::default()
+        };
+        logs.read(file, &mut bytes.as_ref(), &mut |_| None)?;
     }
     logs.diagnose()
 }

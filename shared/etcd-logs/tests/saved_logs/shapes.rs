@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::io::Write as _;
-
 use serde_json::{Value, json};
 
 use super::*;
@@ -52,12 +50,6 @@ pub fn wrapped(template: &str, member: &str, log: &str) -> String {
             .replace("$J", &json!(line).to_string())
             .replace("$L", line)
     })
-}
-
-pub fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
 }
 
 fn folded(log: &str, columns: usize) -> String {
@@ -137,8 +129,6 @@ pub fn shapes(log: &str) -> Vec<(&'static str, Vec<u8>)> {
         .flat_map(u16::to_le_bytes)
         .collect();
     let encoded = [
-        ("gzip", gzip(log.as_bytes())),
-        ("gzip of UTF-16", gzip(&utf16)),
         ("UTF-16LE", utf16),
         (
             "UTF-16BE without a mark",

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides whose fault a problem in a saved log is. A live check asks the members instead.
+
+use super::state;
+use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
+use crate::catalogue::{CATCHING_UP, Catalogue, NO_LEADER, NO_QUORUM, Origin, Severity, Signature};
+use crate::scan::{Hit, Scan};
+
+const EXPIRED: &str = "tls-expired";
+
+impl LogDiagnosis {
+    /// Returns the problems that last until the end of the log, starting with the cause.
+    pub fn current(&self) -> impl Iterator<Item = &Finding> {
+        self.cause.iter().chain(&self.others).chain(&self.echoes)
+    }
+
+    pub(crate) fn current_mut(&mut self) -> impl Iterator<Item = &mut Finding> {
+        self.cause
+            .iter_mut()
+            .chain(&mut self.others)
+            .chain(&mut self.echoes)
+    }
+
+    /// Returns the finding that shows that the member has no leader.
+    pub fn leaderless(&self) -> Option<&Finding> {
+        self.current()
+            .find(|found| [NO_QUORUM, NO_LEADER].contains(&found.id.as_str()))
+    }
+
+    pub fn is_catching_up(&self) -> bool {
+        self.current().any(|found| found.id == CATCHING_UP) && self.leaderless().is_none()
+    }
+
+    /// Whether the member serves clients and has a leader at the end of the log.
+    pub(crate) fn is_working(&self, scan: &Scan) -> bool {
+        matches!(self.state, MemberState::Serving | MemberState::Running)
+            && (state::shows_a_working_member(scan) || scan.leader_seen_at.is_some())
+            && self.leaderless().is_none()
+    }
+}
+
+impl Catalogue {
+    /// Diagnoses a log that is the only evidence about its member.
+    pub(crate) fn diagnose_saved(&self, scan: &Scan) -> LogDiagnosis {
+        let mut diagnosis = self.diagnose(scan);
+        let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
+        let mut blames_peer = false;
+        let mut is_damaged = state::verdict(scan) == Verdict::Damaged;
+        for (position, finding) in diagnosis.current_mut().enumerate() {
+            let hit = scan.hits.iter().find(|hit| hit.id == finding.id);
+            let Some((signature, hit)) = self.get(&finding.id).zip(hit) else {
+                continue;
+            };
+            if finding.id == EXPIRED && finding.last.text.contains(" is before ") {
+                blame_clock(finding);
+            } else if is_catching_up && finding.id == "timeout" {
+                finding.severity = Severity::Warning;
+            } else if is_working
+                && is_connection_error(signature)
+                && (blames_peer && hit.peers.is_empty() || is_remote_fault(signature, hit))
+            {
+                blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
+                blame_remote(finding, hit);
+            }
+            is_damaged |=
+                finding.severity > Severity::Warning && (position == 0 || !signature.echo);
+        }
+        if !is_damaged {
+            diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
+        }
+        for finding in scan
+            .unknown_errors
+            .iter()
+            .map(super::finding::unlisted_error)
+        {
+            diagnosis
+                .notes
+                .retain(|note| !note.text.contains(&finding.last.text));
+            diagnosis.verdict = diagnosis.verdict.max(Verdict::Warning);
+            match diagnosis.cause {
+                Some(_) => diagnosis.others.push(finding),
+                None => diagnosis.cause = Some(finding),
+            }
+        }
+        diagnosis
+    }
+}
+
+fn is_connection_error(signature: &Signature) -> bool {
+    signature.origin == Origin::Connection
+        || matches!(
+            signature.id.as_str(),
+            "net-refused" | "net-timeout" | "no-answer" | "tls-no-client-cert"
+        )
+}
+
+/// Established connections outlast a certificate, so a working member can still be the one at fault.
+fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
+    let remotes = hit.peers.len().max(hit.clients.len());
+    // A local client is usually the API server, whose certificate expires together with etcd's.
+    let is_local = hit.peers.is_empty()
+        && hit
+            .clients
+            .iter()
+            .any(|host| host == "127.0.0.1" || host == "[::1]");
+    let may_be_own = match (hit.last.text.contains("remote error: "), hit.id == EXPIRED) {
+        (true, true) => true,
+        (true, false) | (false, true) => is_local || remotes > 1,
+        (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,
+    };
+    (remotes > 0 || dialed_peer(hit).is_some()) && !may_be_own
+}
+
+/// Returns the address of a peer in an error that lacks the peer's ID.
+fn dialed_peer(hit: &Hit) -> Option<&str> {
+    let address = hit.last.text.split_once("dial tcp ")?.1.split_once(": ")?.0;
+    address.ends_with(":2380").then_some(address)
+}
+
+fn blame_remote(finding: &mut Finding, hit: &Hit) {
+    finding.severity = finding.severity.min(Severity::Warning);
+    let hosts = hit.clients.join(", ");
+    let remote = match dialed_peer(hit) {
+        _ if !hit.peers.is_empty() => format!("peer {}", hit.peers.join(", ")),
+        Some(address) => format!("the peer at {address}"),
+        None if hosts.is_empty() => return,
+        None if hit.last.text.contains("on peer endpoint") => format!("the peer at {hosts}"),
+        None if hit.id == "tls-plain" => return blame_plain_client(finding, hit, &hosts),
+        None => hosts,
+    };
+    finding.cause = format!("connections with {remote} fail: {}", finding.cause);
+    finding.remedy = format!(
+        "This member is working, so start with {remote}. {}",
+        finding.remedy
+    );
+}
+
+fn blame_plain_client(finding: &mut Finding, hit: &Hit, hosts: &str) {
+    let verb = if hit.clients.len() == 1 {
+        "connects"
+    } else {
+        "connect"
+    };
+    finding.cause = format!("{hosts} {verb} without TLS");
+    if let Some(seconds) = period_seconds(hit) {
+        finding.cause += &format!(" every {seconds} s, probably to scrape metrics or check health");
+    }
+    finding.remedy = format!(
+        "This member is working. Configure the client at {hosts} to use https:// and a client certificate."
+    );
+}
+
+/// Returns the time between the recent occurrences, if it is regular and too long for a retry.
+fn period_seconds(hit: &Hit) -> Option<i128> {
+    let gaps = hit
+        .recent
+        .windows(2)
+        .map(|pair| (pair[1].duration_since(pair[0]).as_millis() + 500) / 1000);
+    let (shortest, longest) = (gaps.clone().min()?, gaps.max()?);
+    (hit.recent.len() > 2 && shortest >= 5 && longest - shortest <= 1).then_some(shortest)
+}
+
+fn blame_clock(finding: &mut Finding) {
+    finding.cause =
+        "a certificate is not valid yet, so this host's clock is probably behind".to_owned();
+    finding.remedy = "Compare the current time in the message with the real time, and correct the \
+        clock. Renew the certificate only if this clock is right, and check the clock of the host \
+        that issued it first."
+        .to_owned();
+    finding.command = None;
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Counts the errors that match no signature, to find those that keep recurring.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::types::{Evidence, Hit};
+use crate::format::Record;
+use crate::line::Level;
+
+/// The id of the finding for a recurring error that is not in the catalogue.
+pub(crate) const UNLISTED_ERROR: &str = "unlisted-error";
+
+const MAX_MESSAGES: usize = 16;
+/// Occurrences within a shorter time are one incident.
+const MIN_SPAN: SignedDuration = SignedDuration::from_secs(10);
+/// An error has stopped after three of its usual intervals, but not sooner than this.
+const MIN_SILENCE: SignedDuration = SignedDuration::from_mins(5);
+
+#[derive(Clone, Debug)]
+struct UnknownError {
+    /// The words of the message, without those that contain numbers.
+    key: String,
+    min_count: u64,
+    is_about_peer: bool,
+    hit: Hit,
+}
+
+/// The most recent different errors, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct UnknownErrors(Vec<UnknownError>);
+
+impl UnknownErrors {
+    pub(super) fn add(&mut self, record: &Record<'_>, evidence: &Evidence) {
+        let words = crate::line::truncate(&record.message, 256).split(' ');
+        self.insert(UnknownError {
+            key: words
+                .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
+                .take(8)
+                .collect(),
+            min_count: if record.header.level >= Some(Level::Error) {
+                3
+            } else {
+                5
+            },
+            is_about_peer: record
+                .source
+                .is_some_and(|source| source.starts_with("rafthttp")),
+            hit: Hit::derived(UNLISTED_ERROR, 1, evidence, evidence),
+        });
+    }
+
+    pub(super) fn append(&mut self, later: Self) {
+        later.0.into_iter().for_each(|error| self.insert(error));
+    }
+
+    pub(super) fn resolve_peer_errors(&mut self) {
+        self.0.retain(|error| !error.is_about_peer);
+    }
+
+    fn insert(&mut self, mut error: UnknownError) {
+        if let Some(at) = self.0.iter().position(|known| known.key == error.key) {
+            let known = self.0.remove(at).hit;
+            error.hit.count += known.count;
+            error.hit.first = known.first;
+        } else if self.0.len() == MAX_MESSAGES {
+            self.0.remove(0);
+        }
+        self.0.push(error);
+    }
+
+    /// Returns the errors that still recur when the log ends at `end`.
+    pub(super) fn recurring(self, end: Option<Timestamp>) -> Vec<Hit> {
+        let recurs = |hit: &Hit| {
+            let (Some(first), Some(last), Some(end)) = (hit.first.time, hit.last.time, end) else {
+                return true;
+            };
+            let span = last.duration_since(first);
+            let interval = span / i32::try_from(hit.count - 1).unwrap_or(i32::MAX);
+            span >= MIN_SPAN && end.duration_since(last) <= MIN_SILENCE.max(interval * 3)
+        };
+        let frequent = self
+            .0
+            .into_iter()
+            .filter(|error| error.hit.count >= error.min_count);
+        frequent.map(|error| error.hit).filter(recurs).collect()
+    }
+}
