@@ -161,7 +161,10 @@ fn a_log_is_diagnosed_without_a_cluster() {
     let missing = Run::new().args(["logs", "/nonexistent.log"]).run();
     assert_eq!(missing.code, 1, "{missing:?}");
     assert!(missing.stderr.contains("/nonexistent.log"), "{missing:?}");
-    let folder = Run::new().args(["logs", "/"]).run();
+    let empty = tempfile::tempdir().expect("a directory");
+    let folder = Run::new()
+        .args(["logs", &empty.path().to_string_lossy()])
+        .run();
     assert_eq!(folder.code, 1, "{folder:?}");
     let binary = Run::new().args(["logs", PLUGIN]).run();
     assert_eq!(binary.code, 1, "{binary:?}");

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Unpacks an etcd snapshot from a zip or gzip file, which is recognized by its content.
+//! Unpacks etcd snapshots and streams support bundles. Formats are recognized by their content.
 //!
 //! The name of an entry is never used as a path, and only the snapshot is written.
 
+mod limits;
 mod temporary;
 #[cfg(test)]
 mod tests;
 mod unpack;
+mod walk;
 
 pub use temporary::Temporary;
 pub use unpack::unpack;
+pub use walk::{Stream, Visitor, walk};

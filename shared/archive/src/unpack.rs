@@ -121,7 +121,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
 }
 
 /// The reader verifies the size and the checksum at the end.
-fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
+pub(crate) fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
     let entry = zip.get_entry(place).map_err(io::Error::other)?;
     let reader: Box<dyn Read> = match method {
         CompressionMethod::STORE => Box::new(entry.reader()),

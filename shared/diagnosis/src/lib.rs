@@ -11,6 +11,7 @@ mod procedures;
 pub mod recovery;
 pub mod releases;
 pub mod rules;
+pub mod saved;
 pub mod upgrade;
 pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.

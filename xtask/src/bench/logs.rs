@@ -6,7 +6,7 @@ use std::error::Error;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{ChildStdin, Command, ExitCode, Stdio};
 use std::time::Instant;
 
 use base::error::ShownError;
@@ -18,6 +18,8 @@ use super::times::{Times, seconds};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const MAX_MEMORY_MB: u64 = 50;
+const MAX_BUNDLE_MEMORY_MB: u64 = 100;
+const MAX_BUNDLE_RATIO: f64 = 1.5;
 
 /// A generated log. Its lines take turns; `$T` is a time, `$N` a number and `$D` a duration.
 struct Workload {
@@ -111,6 +113,9 @@ pub struct BenchLogs {
     /// The size of each log; memory is measured at half and at five times this size
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(2..=280))]
     megabytes: u16,
+    /// The unpacked size of the support bundle
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(4..=4000))]
+    bundle_megabytes: u16,
     /// The number of runs, of which the median counts
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     runs: u16,
@@ -197,11 +202,86 @@ impl BenchLogs {
 
         printer.data("\n| incident log, MB | peak memory, MB | target |\n|---|---|---|");
         for megabytes in [self.megabytes / 2, self.megabytes * 5] {
-            let peak = peak_megabytes(binary, &WORKLOADS[2], megabytes)?;
+            let peak = peak_megabytes(binary, &WORKLOADS[2], |pipe| {
+                WORKLOADS[2].write(pipe, megabytes)
+            })?;
             on_target &= peak < MAX_MEMORY_MB;
             printer.data(&format!("| {megabytes} | {peak} | {MAX_MEMORY_MB} |"));
         }
-        Ok(on_target)
+        fs::remove_file(log)?;
+        Ok(self.measure_bundle(binary, directory.path(), &literals, printer)? && on_target)
+    }
+
+    /// The bundle has the layout of Rancher's log collector. Three of its four logs are etcd's, which is
+    /// a much larger share than in a real bundle.
+    fn measure_bundle(
+        &self,
+        binary: &Path,
+        directory: &Path,
+        literals: &Path,
+        printer: Printer,
+    ) -> Result<bool> {
+        let [quiet, _, incident, _] = &WORKLOADS;
+        let (pods, bundle) = (directory.join("podlogs"), directory.join("bundle.tar.gz"));
+        fs::create_dir(&pods)?;
+        let mut lines = Vec::new();
+        for (pod, workload) in [
+            ("etcd-a", incident),
+            ("etcd-b", quiet),
+            ("etcd-c", quiet),
+            ("other", quiet),
+        ] {
+            let mut file = fs::File::create(pods.join(format!("kube-system-{pod}")))?;
+            lines.push(workload.write(&mut file, self.bundle_megabytes / 4)?);
+        }
+        let mut tar = Command::new("tar");
+        if !tar
+            .current_dir(directory)
+            .arg("-czf")
+            .arg(&bundle)
+            .arg("podlogs")
+            .status()?
+            .success()
+        {
+            return Err("tar cannot create the bundle".into());
+        }
+        fs::remove_dir_all(pods)?;
+
+        let (mut ours, mut theirs) = (Times::default(), Times::default());
+        for _ in 0..self.runs {
+            let output = timed(logs(binary).arg(&bundle), &mut ours)?;
+            let report: serde_json::Value = serde_json::from_slice(&output)?;
+            for (member, workload) in [incident, quiet, quiet].iter().enumerate() {
+                workload.verify(
+                    &serde_json::to_vec(&report["members"][member])?,
+                    lines[member],
+                )?;
+            }
+            let pipeline = r#"tar -xzOf "$0" | rg --no-config -c -F -f "$1""#;
+            let count = timed(
+                Command::new("sh")
+                    .args(["-c", pipeline])
+                    .args([&bundle, literals]),
+                &mut theirs,
+            )?;
+            if String::from_utf8(count)?.trim().parse::<usize>()? != lines[0] {
+                return Err("ripgrep counted different lines in the bundle".into());
+            }
+        }
+        let peak = peak_megabytes(binary, incident, |pipe| {
+            std::io::copy(&mut fs::File::open(&bundle)?, pipe)?;
+            Ok(lines[0])
+        })?;
+        let ratio = ours.median().div_duration_f64(theirs.median());
+        printer.data(&format!(
+            "\n| bundle, MB | `logs`, s | tar and ripgrep, s | ratio | target | peak memory, MB | target |\n\
+             |---|---|---|---|---|---|---|\n\
+             | {} | {} | {} | {ratio:.2} | {MAX_BUNDLE_RATIO} | {peak} | {MAX_BUNDLE_MEMORY_MB} |",
+            self.bundle_megabytes,
+            seconds(ours.median()),
+            seconds(theirs.median())
+        ));
+        Ok(ratio <= MAX_BUNDLE_RATIO && peak < MAX_BUNDLE_MEMORY_MB)
     }
 }
 
@@ -219,13 +299,17 @@ fn timed(command: &mut Command, times: &mut Times) -> Result<Vec<u8>> {
 }
 
 /// Pipes the log in, and reads the peak resident size just before closing the pipe.
-fn peak_megabytes(binary: &Path, workload: &Workload, megabytes: u16) -> Result<u64> {
+fn peak_megabytes(
+    binary: &Path,
+    workload: &Workload,
+    write: impl FnOnce(&mut ChildStdin) -> Result<usize>,
+) -> Result<u64> {
     let mut child = logs(binary)
         .arg("-")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
-    let lines = workload.write(child.stdin.as_mut().ok_or("no pipe")?, megabytes)?;
+    let lines = write(child.stdin.as_mut().ok_or("no pipe")?)?;
     let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
     workload.verify(&child.wait_with_output()?.stdout, lines)?;
     let peak = status

@@ -11,7 +11,7 @@ use crate::exit;
 /// The subcommands.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Diagnose a saved etcd log offline
+    /// Diagnose saved etcd logs or a support bundle offline
     Logs(logs::LogsArgs),
     /// Check a database, snapshot or data directory offline
     Db(db::DbArgs),

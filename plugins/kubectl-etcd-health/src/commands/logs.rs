@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use base::error::{Explain as _, ShownError};
+use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
 use cli::output::Printer;
-use etcd_logs::{LogError, LogsReport, SavedLogs, catalogue};
 
 const EXAMPLES: &str = "\
 Examples:
   # Diagnose a saved log and its rotated files
   kubectl etcd-health logs etcd.log etcd.log.1.gz
+  # Diagnose a cluster from a support bundle
+  kubectl etcd-health logs must-gather.tar.gz
   # Find out why a container exited
   docker logs etcd 2>&1 | kubectl etcd-health logs -
   kubectl -n kube-system logs --previous etcd-node1 | kubectl etcd-health logs -
@@ -27,13 +26,14 @@ Exit codes:
   0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged
 
 Limits:
-  8 MiB per line, 64 levels of JSON nesting, 64 members, 16 GiB per decompressed file";
+  8 MiB per line, 64 levels of JSON nesting, 64 members
+  Per bundle: 64 GiB unpacked, 500,000 entries, 3 levels of archives";
 
 /// Arguments of `logs`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LogsArgs {
-    /// Log files in any order, or - for standard input
+    /// Logs, etcdctl output, directories, tar or zip files, or - for standard input
     #[arg(value_name = "FILE", required = true, value_hint = ValueHint::AnyPath)]
     pub files: Vec<PathBuf>,
     /// Output format
@@ -51,53 +51,17 @@ pub enum LogFormat {
     Json,
 }
 
-/// Diagnoses each member in the saved logs. The worst member decides the exit code.
+/// Diagnoses the cluster and each member. The worst verdict decides the exit code.
 pub fn cmd_logs(args: &LogsArgs, printer: Printer) -> Result<u8, ShownError> {
-    let catalogue = catalogue().map_err(|error| {
-        ShownError::failed("the built-in catalogue cannot be read").caused_by(error)
-    })?;
-    let mut logs = SavedLogs::new(catalogue, args.files.len());
-    for path in &args.files {
-        let (name, mut input) = open(path)?;
-        let spinner = printer.progress("reading the log", None);
-        let result = logs.read(&name, &mut input);
-        spinner.finish_and_clear();
-        match result {
-            // A log is often empty right after it was rotated.
-            Err(LogError::Empty) if args.files.len() > 1 => {
-                printer.warning(&format!("{name:?} is empty"))
-            }
-            Err(error) => return Err(in_file(&name, &error)),
-            Ok(()) => {}
-        }
-    }
-    let members = logs.diagnose()?;
-    let report = LogsReport::new(&members).ok_or(LogError::Empty)?;
+    let spinner = printer.progress("reading the logs", None);
+    let report = log_report::diagnose(&args.files, &|warning| {
+        spinner.suspend(|| printer.warning(warning))
+    });
+    spinner.finish_and_clear();
+    let report = report?;
     match args.output {
         LogFormat::Text => printer.text(&report.text()),
         LogFormat::Json => printer.data(&health_report::pretty_json(&report)),
     }
-    Ok(report.worst.verdict.exit_code())
-}
-
-fn in_file(name: &str, error: &LogError) -> ShownError {
-    ShownError::unknown(format!("cannot diagnose {name:?}"))
-        .caused_by(std::error::Error::source(error).unwrap_or(error))
-        .hinted(error.hint().unwrap_or_default())
-}
-
-fn open(path: &Path) -> Result<(String, Box<dyn Read>), ShownError> {
-    if path == Path::new("-") {
-        return Ok(("standard input".to_owned(), Box::new(io::stdin())));
-    }
-    if path.is_dir() {
-        return Err(ShownError::unknown(format!("{path:?} is a directory"))
-            .hinted("pass the log files in it, or check a data directory with:\n  kubectl etcd-health db DIR"));
-    }
-    let file = File::open(path).map_err(|error| {
-        ShownError::unknown(format!("cannot read the log {path:?}"))
-            .caused_by(error)
-            .hinted("pass a readable file, or - for standard input")
-    })?;
-    Ok((path.display().to_string(), Box::new(file)))
+    Ok(report.exit_code())
 }

@@ -13,11 +13,7 @@ use super::{ClusterView, FAMILIES, member_health, outage};
 /// From everything seen to one conclusion.
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
-    let mut findings = Vec::new();
-    for family in FAMILIES {
-        (family.check)(&view, &mut findings);
-    }
-    let findings = explain(&view, findings);
+    let findings = explain(&view, view.check_all());
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
     let skipped_checks = skipped_checks(&view);
@@ -80,4 +76,15 @@ fn top_finding(findings: &[Finding], member: &MemberObservation) -> Option<Strin
         .iter()
         .find(|f| f.subject == subject)
         .map(|f| f.id.to_string())
+}
+
+impl ClusterView<'_> {
+    /// Returns the findings of every rule, before causes hide their symptoms.
+    pub(crate) fn check_all(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for family in FAMILIES {
+            (family.check)(self, &mut findings);
+        }
+        findings
+    }
 }

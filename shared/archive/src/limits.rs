@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The limits on a support bundle.
+
+use std::cell::{Cell, OnceCell};
+use std::io::{self, Read};
+
+const MAX_BYTES: u64 = 64 << 30;
+const MAX_ENTRIES: u64 = 500_000;
+/// A log compresses much less than this, because each line has another time.
+const MAX_EXPANSION: u64 = 500;
+/// The expansion is not limited below this size.
+const SMALL_BYTES: u64 = 64 << 20;
+const MAX_NESTING: usize = 3;
+const MAX_DIRECTORY_DEPTH: usize = 64;
+
+/// What a bundle has used so far, including the archives inside it.
+#[derive(Default)]
+pub(crate) struct Usage {
+    stored_bytes: Cell<u64>,
+    unpacked_bytes: Cell<u64>,
+    entries: Cell<u64>,
+    /// Kept, because decoders and visitors can replace or ignore a reader's error.
+    exceeded: OnceCell<String>,
+}
+
+impl Usage {
+    pub(crate) fn add_stored(&self, bytes: u64) {
+        self.stored_bytes
+            .set(self.stored_bytes.get().saturating_add(bytes));
+    }
+
+    pub(crate) fn add_unpacked(&self, bytes: u64) -> io::Result<()> {
+        let total = self.unpacked_bytes.get() + bytes;
+        self.unpacked_bytes.set(total);
+        self.check_size(total)?;
+        let allowed = self
+            .stored_bytes
+            .get()
+            .saturating_mul(MAX_EXPANSION)
+            .max(SMALL_BYTES);
+        self.require(total <= allowed, MAX_EXPANSION, "times the compressed size")
+    }
+
+    pub(crate) fn add_entries(&self, count: u64) -> io::Result<()> {
+        self.entries.set(self.entries.get().saturating_add(count));
+        self.require(self.entries.get() <= MAX_ENTRIES, MAX_ENTRIES, "entries")
+    }
+
+    pub(crate) fn check_size(&self, bytes: u64) -> io::Result<()> {
+        self.require(bytes <= MAX_BYTES, MAX_BYTES >> 30, "GiB")
+    }
+
+    pub(crate) fn check_nesting(&self, levels: usize) -> io::Result<()> {
+        self.require(
+            levels <= MAX_NESTING,
+            MAX_NESTING as u64,
+            "levels of archives",
+        )
+    }
+
+    pub(crate) fn check_directory_depth(&self, levels: usize) -> io::Result<()> {
+        self.require(
+            levels <= MAX_DIRECTORY_DEPTH,
+            MAX_DIRECTORY_DEPTH as u64,
+            "levels of directories",
+        )
+    }
+
+    /// Fails if any limit has been exceeded.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        self.exceeded
+            .get()
+            .map_or(Ok(()), |message| Err(io::Error::other(message.clone())))
+    }
+
+    pub(crate) fn require(&self, is_within: bool, limit: u64, unit: &str) -> io::Result<()> {
+        if !is_within {
+            self.exceeded
+                .get_or_init(|| format!("the contents exceed the limit of {limit} {unit}"));
+        }
+        self.check()
+    }
+}
+
+/// A reader that reports the size of each read to a function, which can refuse it.
+pub(crate) struct Metered<R, F>(pub(crate) R, pub(crate) F);
+
+impl<R: Read, F: Fn(u64) -> io::Result<()>> Read for Metered<R, F> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.0.read(buffer)?;
+        (self.1)(bytes as u64).map(|()| bytes)
+    }
+}

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Streams the regular files in a directory or an archive. It writes nothing and follows no links.
+
+use std::cell::Cell;
+use std::fs::{self, File};
+use std::io::{self, BufReader, Cursor, Read};
+use std::path::Path;
+
+use flate2::read::MultiGzDecoder;
+use lzma_rust2::XzReader;
+use rawzip::ZipArchive;
+
+use crate::limits::{Metered, Usage};
+use crate::unpack::{Format, open};
+
+const START_BYTES: usize = 32 << 10;
+/// Enough for the 64 MiB dictionary of `xz -9`.
+const XZ_MEMORY_KIB: u32 = 72 << 10;
+/// The tar crate keeps long names and extended headers in memory.
+const TAR_HEADER_BYTES: u64 = 1 << 20;
+const ARCHIVE_SUFFIXES: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.xz", ".txz", ".zip"];
+
+/// The decompressed contents of a file.
+pub struct Stream<'r>(io::Chain<Cursor<Vec<u8>>, &'r mut dyn Read>);
+
+impl<'r> Stream<'r> {
+    fn new(reader: &'r mut dyn Read) -> io::Result<Self> {
+        let mut start = Vec::with_capacity(START_BYTES);
+        (&mut *reader)
+            .take(START_BYTES as u64)
+            .read_to_end(&mut start)?;
+        Ok(Self(Cursor::new(start).chain(reader)))
+    }
+
+    /// Returns the first 32 KiB without consuming them.
+    pub fn start(&self) -> &[u8] {
+        self.0.get_ref().0.get_ref()
+    }
+}
+
+impl Read for Stream<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+/// Receives the files of a walk. Paths are relative to the input and separated by slashes. The path is
+/// empty if the input itself is neither a directory nor an archive.
+pub trait Visitor {
+    /// Whether to open an entry. Nested archives are always opened.
+    fn wants(&self, path: &str) -> bool;
+
+    fn file(&mut self, path: &str, contents: &mut Stream<'_>);
+
+    /// Reports an entry that cannot be opened. The walk continues.
+    fn unreadable(&mut self, path: &str, error: &io::Error);
+}
+
+/// Visits the files in `input`, which is `-` for standard input.
+///
+/// # Errors
+/// The input is unreadable, damaged or beyond a limit.
+pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
+    let usage = Usage::default();
+    let mut walker = Walker {
+        usage: &usage,
+        visitor,
+    };
+    let result = if input == Path::new("-") {
+        walker.pipe(&mut io::stdin())
+    } else if input.is_dir() {
+        walker.directory(input, "", 0)
+    } else if input.is_file() {
+        walker.file(input, "")
+    } else {
+        walker.pipe(&mut File::open(input)?)
+    };
+    usage.check().and(result)
+}
+
+struct Walker<'w> {
+    usage: &'w Usage,
+    visitor: &'w mut dyn Visitor,
+}
+
+impl Walker<'_> {
+    fn pipe(&mut self, reader: &mut dyn Read) -> io::Result<()> {
+        let usage = self.usage;
+        let count = |bytes| {
+            usage.add_stored(bytes);
+            Ok(())
+        };
+        self.stream(&mut Metered(reader, count), "", 0)
+    }
+
+    fn directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
+        self.usage.check_directory_depth(depth)?;
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            self.usage.add_entries(1)?;
+            let entry = entry?;
+            entries.push((entry.file_name(), entry.file_type()?));
+        }
+        entries.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        for (name, kind) in entries {
+            let (location, path) = (directory.join(&name), join(path, name.as_encoded_bytes()));
+            // The files in /proc have no size, and reading some of them blocks.
+            let is_empty = || location.metadata().is_ok_and(|file| file.len() == 0);
+            let result = if kind.is_dir() {
+                self.directory(&location, &path, depth + 1)
+            } else if kind.is_file() && self.wants(&path) && !is_empty() {
+                self.file(&location, &path)
+            } else {
+                continue;
+            };
+            self.finish_entry(&path, result)?;
+        }
+        Ok(())
+    }
+
+    fn file(&mut self, location: &Path, path: &str) -> io::Result<()> {
+        let mut file = File::open(location)?;
+        let bytes = file.metadata()?.len();
+        self.usage.check_size(bytes)?;
+        self.usage.add_stored(bytes);
+        match Format::of(location) {
+            Some(Format::Zip) => self.zip(file, path),
+            _ => self.stream(&mut file, path, 0),
+        }
+    }
+
+    /// `nesting` is the number of archives around the stream.
+    fn stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+        let stream = Stream::new(reader)?;
+        let decoder: Box<dyn Read> = match stream.start() {
+            [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(stream)),
+            [0xfd, b'7', b'z', b'X', b'Z', ..] => Box::new(XzReader::new_mem_limit(
+                BufReader::new(stream),
+                true,
+                XZ_MEMORY_KIB,
+            )),
+            _ => return self.contents(stream, path, nesting),
+        };
+        let usage = self.usage;
+        let mut decoder = Metered(decoder, |bytes| usage.add_unpacked(bytes));
+        self.contents(Stream::new(&mut decoder)?, path, nesting)
+    }
+
+    fn contents(&mut self, mut stream: Stream<'_>, path: &str, nesting: usize) -> io::Result<()> {
+        if !matches!(stream.start().get(257..263), Some(b"ustar\0" | b"ustar ")) {
+            self.visitor.file(path, &mut stream);
+            return Ok(());
+        }
+        self.tar(&mut stream, path, nesting + 1)?;
+        // The decoder verifies its checksum at the end.
+        io::copy(&mut stream, &mut io::sink()).map(drop)
+    }
+
+    fn tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+        let (usage, allowed) = (self.usage, Cell::new(TAR_HEADER_BYTES));
+        usage.check_nesting(nesting)?;
+        let mut archive = tar::Archive::new(Metered(reader, |bytes| {
+            let before = allowed.replace(allowed.get().saturating_sub(bytes));
+            usage.require(
+                bytes <= before,
+                TAR_HEADER_BYTES >> 20,
+                "MiB for a tar header",
+            )
+        }));
+        for entry in archive.entries()? {
+            let mut entry = entry?;
+            let kind = entry.header().entry_type();
+            let bytes = if kind.is_gnu_sparse() {
+                entry.header().entry_size()?
+            } else {
+                entry.size()
+            };
+            usage.add_entries(1)?;
+            usage.check_size(bytes)?;
+            allowed.set(bytes + TAR_HEADER_BYTES);
+            let path = join(path, &entry.path_bytes());
+            if kind.is_file() && bytes > 0 && self.wants(&path) {
+                let result = self.stream(&mut entry, &path, nesting);
+                self.finish_entry(&path, result)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn zip(&mut self, file: File, path: &str) -> io::Result<()> {
+        let usage = self.usage;
+        let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
+        let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
+        let mut records = zip.entries(&mut buffer);
+        while let Some(record) = records.next_entry().map_err(io::Error::other)? {
+            let bytes = record.uncompressed_size_hint();
+            usage.add_entries(1)?;
+            usage.check_size(bytes)?;
+            let path = join(path, record.file_path().as_ref());
+            if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
+                let result = open(&zip, (record.wayfinder(), record.compression_method()))
+                    .and_then(|reader| {
+                        self.stream(
+                            &mut Metered(reader, |bytes| usage.add_unpacked(bytes)),
+                            &path,
+                            1,
+                        )
+                    });
+                self.finish_entry(&path, result)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn wants(&self, path: &str) -> bool {
+        !path.is_empty()
+            && (ARCHIVE_SUFFIXES.iter().any(|suffix| path.ends_with(suffix))
+                || self.visitor.wants(path))
+    }
+
+    /// An exceeded limit ends the walk. Any other error affects only its entry.
+    fn finish_entry(&mut self, path: &str, result: io::Result<()>) -> io::Result<()> {
+        self.usage.check()?;
+        if let Err(error) = result {
+            self.visitor.unreadable(path, &error);
+        }
+        Ok(())
+    }
+}
+
+fn join(parent: &str, name: &[u8]) -> String {
+    let name = String::from_utf8_lossy(name);
+    let parts = std::iter::once(parent).chain(name.split(['/', '\\']));
+    Vec::from_iter(parts.filter(|part| !matches!(*part, "" | "."))).join("/")
+}

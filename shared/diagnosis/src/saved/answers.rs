@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Derives each member's state from the answers that etcdctl received.
+
+use super::roster::{Roster, SavedMember, SavedState};
+use crate::model::{Alarm, ListedMember, MemberId, Status};
+
+/// Stands for the leader in a follower's row of a status table, which does not name it.
+pub const UNNAMED_LEADER: MemberId = MemberId(u64::MAX);
+
+/// The saved output of etcdctl on one node. A loopback endpoint means something else on each node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EtcdctlOutput {
+    pub members: Vec<ListedMember>,
+    pub alarms: Vec<Alarm>,
+    pub answers: Vec<Answer>,
+}
+
+/// What one endpoint answered to `endpoint status` and `endpoint health`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Answer {
+    pub endpoint: String,
+    pub status: Option<Result<Status, String>>,
+    pub health: Option<Result<(), String>>,
+}
+
+impl EtcdctlOutput {
+    /// Whether any request succeeded. If none did, etcdctl's own flags may be at fault.
+    pub fn reached_etcd(&self) -> bool {
+        !self.members.is_empty()
+            || self
+                .answers
+                .iter()
+                .any(|answer| answer.status().is_some() || answer.health == Some(Ok(())))
+    }
+}
+
+impl Answer {
+    pub(super) fn status(&self) -> Option<&Status> {
+        self.status.as_ref()?.as_ref().ok()
+    }
+
+    fn state(&self) -> Option<(SavedState, String)> {
+        Some(match (&self.status, &self.health) {
+            (Some(Ok(status)), None | Some(Err(_))) if status.leader.0 == 0 => (
+                SavedState::NoLeader,
+                "is not in contact with a leader".to_owned(),
+            ),
+            // A learner fails the health check by design.
+            (Some(Ok(status)), _) if status.is_learner => {
+                (SavedState::Working, "is a learner".to_owned())
+            }
+            (_, Some(Err(error))) if error.contains("for learner") => return None,
+            (Some(Ok(_)), Some(Err(error))) => (
+                SavedState::NotServing,
+                format!("has a leader, but fails its health check: {error}"),
+            ),
+            (Some(Ok(status)), _) if status.leader == status.header.member_id => {
+                (SavedState::Working, "is the leader".to_owned())
+            }
+            (Some(Ok(_)), None) => (SavedState::Working, "follows a leader".to_owned()),
+            (_, Some(Ok(()))) => (SavedState::Working, "passes its health check".to_owned()),
+            (Some(Err(error)), _) | (None, Some(Err(error))) => (
+                SavedState::Unreachable,
+                format!("did not answer etcdctl: {error}"),
+            ),
+            (None, None) => return None,
+        })
+    }
+}
+
+fn address(url: &str) -> &str {
+    url.split_once("://").map_or(url, |(_, address)| address)
+}
+
+impl Roster {
+    pub(super) fn add_member_list(&mut self, list: &[ListedMember]) {
+        for listed in list {
+            let member = self.member(Some(listed.id), &listed.label());
+            member.is_voter = !listed.is_learner;
+            member.listed = Some(listed.clone());
+        }
+        self.is_complete = !list.is_empty();
+    }
+
+    /// Adds the answers to what the logs show.
+    pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
+        let from_logs = Vec::from_iter(self.members.iter().map(|member| member.state));
+        let named = answers
+            .iter()
+            .filter_map(|answer| answer.status())
+            .filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
+        let leader = named
+            .max_by_key(|status| status.raft_term)
+            .map(|status| status.leader);
+        let mut states = Vec::from_iter(
+            answers
+                .iter()
+                .filter_map(|answer| Some((*answer, answer.state()?))),
+        );
+        // An answer on one node outweighs a failed connection from another.
+        states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);
+        for (answer, (state, detail)) in states {
+            let id = answer
+                .status()
+                .map(|status| status.header.member_id)
+                .or_else(|| self.id_at(&answer.endpoint));
+            let position = self.position(id, &answer.endpoint);
+            let member = &mut self.members[position];
+            if let Some(status) = answer.status() {
+                member.is_voter &= !status.is_learner;
+                let leader = leader
+                    .filter(|_| status.leader == UNNAMED_LEADER)
+                    .unwrap_or(status.leader);
+                member.status = Some(Status {
+                    leader,
+                    ..status.clone()
+                });
+            }
+            match from_logs.get(position) {
+                Some(SavedState::Down | SavedState::NoLeader) if state.shows_leader() => member
+                    .set(
+                        SavedState::Conflicting,
+                        "has a leader according to etcdctl, but its log ends with a failure",
+                    ),
+                Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
+                _ => member.set(state, detail),
+            }
+        }
+    }
+
+    /// Returns the only listed member with this client URL.
+    fn id_at(&self, endpoint: &str) -> Option<MemberId> {
+        let has_url = |member: &&SavedMember| {
+            member
+                .listed
+                .iter()
+                .flat_map(|listed| &listed.client_urls)
+                .any(|url| address(url) == address(endpoint))
+        };
+        let mut owners = self.members.iter().filter(has_url);
+        owners.next().filter(|_| owners.next().is_none())?.id
+    }
+}

@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Sums up the members' states as one verdict, one sentence and the next command.
+
+use std::collections::BTreeMap;
+
+use base::human::counted;
+use etcd_logs::{MemberLog, Platform};
+use serde::Serialize;
+
+use super::answers::{Answer, EtcdctlOutput};
+use super::from_logs::name_of;
+use super::roster::{Roster, SavedMember, SavedState};
+use crate::model::{ClusterId, Finding, MemberId, Remedy, Severity, Verdict};
+use crate::view::ClusterView;
+
+/// The state of the cluster at the end of the input.
+#[derive(Clone, Debug, Serialize)]
+pub struct Conclusion {
+    pub verdict: Verdict,
+    pub summary: String,
+    /// Whether the input shows a leader. False does not mean that there is none.
+    pub shows_leader: bool,
+    pub members: Vec<SavedMember>,
+    /// What the rules of a live check find in etcdctl's output.
+    pub findings: Vec<Finding>,
+    pub remedy: Option<Remedy>,
+}
+
+/// Judges the cluster that most of the input belongs to.
+pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
+    let platform = logs
+        .iter()
+        .find_map(|log| log.diagnosis.window.stats.platform);
+    let worst_log = logs.iter().map(|log| log.diagnosis.verdict).max();
+    let Some(mut roster) = roster(logs, outputs) else {
+        return Conclusion {
+            verdict: Verdict::Unknown,
+            summary: "the members report different cluster IDs, so they do not form one cluster"
+                .to_owned(),
+            shows_leader: false,
+            members: Vec::new(),
+            findings: Vec::new(),
+            remedy: remedy(Verdict::Unknown, platform),
+        };
+    };
+    roster.members.sort_by(|a, b| a.name.cmp(&b.name));
+    let alarms = Vec::from_iter(
+        outputs
+            .iter()
+            .flat_map(|output| output.alarms.iter().copied()),
+    );
+    let observation = roster.observation(&alarms);
+    let view = ClusterView::new(&observation);
+    let findings = roster.findings(&view);
+    let shows_leader = roster
+        .members
+        .iter()
+        .any(|member| member.state.shows_leader());
+    let (mut verdict, mut summary) = match shows_leader {
+        true => with_leader(&roster),
+        false => without_leader(&roster, &view),
+    };
+    let is_damaged = worst_log == Some(etcd_logs::Verdict::Damaged);
+    let problem = match (findings.first(), alarms.first()) {
+        (Some(finding), _) if finding.severity > Severity::Warning => {
+            Some((Verdict::Degraded, finding.title.clone()))
+        }
+        (_, Some(alarm)) => Some((
+            Verdict::Degraded,
+            format!("a {} alarm is active", alarm.kind),
+        )),
+        _ if verdict != Verdict::Healthy => None,
+        (Some(finding), _) if !is_damaged => Some((Verdict::Warning, finding.title.clone())),
+        _ => logs
+            .iter()
+            .find_map(|log| log.diagnosis.cause.as_ref())
+            .map(|cause| {
+                (
+                    if is_damaged {
+                        Verdict::Degraded
+                    } else {
+                        Verdict::Warning
+                    },
+                    cause.cause.clone(),
+                )
+            }),
+    };
+    if let Some((worse, problem)) = problem.filter(|_| verdict != Verdict::QuorumLost) {
+        (verdict, summary) = (worse, format!("{summary}; {problem}"));
+    } else if verdict == Verdict::Healthy && worst_log > Some(etcd_logs::Verdict::Sound) {
+        (verdict, summary) = (
+            Verdict::Unknown,
+            format!("{summary}; a log is inconclusive"),
+        );
+    }
+    Conclusion {
+        verdict,
+        summary,
+        shows_leader,
+        members: roster.members,
+        findings,
+        remedy: remedy(verdict, platform),
+    }
+}
+
+/// Returns `None` if no cluster has more members in the input than the others.
+fn roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
+    let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_second_hand()));
+    let usable = outputs
+        .iter()
+        .filter(|output| logs.is_empty() || output.reached_etcd());
+    let mut answers = Vec::from_iter(usable.flat_map(|output| &output.answers));
+    let of_log = |log: &MemberLog| {
+        log.diagnosis
+            .identity
+            .cluster_id
+            .as_ref()?
+            .parse::<ClusterId>()
+            .ok()
+    };
+    let of_answer =
+        |answer: &Answer| Some(answer.status()?.header.cluster_id).filter(|id| id.0 != 0);
+    let mut counts = BTreeMap::<ClusterId, usize>::new();
+    for id in logs
+        .iter()
+        .filter_map(|log| of_log(log))
+        .chain(answers.iter().filter_map(|answer| of_answer(answer)))
+    {
+        *counts.entry(id).or_default() += 1;
+    }
+    let most = counts.values().max().copied();
+    counts.retain(|_, count| Some(*count) == most);
+    if counts.len() > 1 {
+        return None;
+    }
+    let is_foreign = |id: Option<ClusterId>| id.is_some_and(|id| !counts.contains_key(&id));
+    let mut foreign = Vec::from_iter(
+        logs.extract_if(.., |log| is_foreign(of_log(log)))
+            .map(|log| (log.id.map(MemberId), name_of(log))),
+    );
+    foreign.extend(
+        answers
+            .extract_if(.., |answer| is_foreign(of_answer(answer)))
+            .map(|answer| {
+                (
+                    answer.status().map(|status| status.header.member_id),
+                    answer.endpoint.as_str(),
+                )
+            }),
+    );
+
+    let mut roster = Roster::default();
+    let lists = outputs.iter().map(|output| output.members.as_slice());
+    roster.add_member_list(lists.max_by_key(|list| list.len()).unwrap_or_default());
+    roster.add_logs(&logs);
+    roster.add_answers(&answers);
+    for (id, name) in foreign {
+        let member = roster.member(id, name);
+        if !member.state.shows_leader() {
+            member.set(SavedState::Down, "belongs to another cluster");
+        }
+    }
+    Some(roster)
+}
+
+fn names(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
+    let of = |is_voter: bool| {
+        let members = roster
+            .possible_voters()
+            .filter(|member| member.is_voter == is_voter && is_included(member.state));
+        Some(Vec::from_iter(members.map(|member| member.name.as_str())).join(", "))
+            .filter(|names| !names.is_empty())
+    };
+    // A member without an ID is probably one of the voters under another name.
+    of(true).or_else(|| of(false))
+}
+
+fn with_leader(roster: &Roster) -> (Verdict, String) {
+    if let Some(names) = names(roster, |state| state == SavedState::Conflicting) {
+        return (
+            Verdict::Unknown,
+            format!(
+                "etcdctl shows a leader, but disagrees with the log of {names}; they may have been saved at different times"
+            ),
+        );
+    }
+    if let Some(names) = names(roster, SavedState::is_failing) {
+        let summary = match roster.lacks_quorum_without(SavedState::is_failing) {
+            true => format!(
+                "the input shows a leader, but too few working members to confirm a quorum; check {names}"
+            ),
+            false => {
+                format!("the cluster has a leader, but not every member is working; check {names}")
+            }
+        };
+        return (Verdict::Degraded, summary);
+    }
+    if let Some(names) = names(roster, |state| state == SavedState::Unknown) {
+        return (
+            Verdict::Unknown,
+            format!("the cluster has a leader, but the input does not show the state of {names}"),
+        );
+    }
+    let members = counted(roster.voters().count() as u64, "working member");
+    let caveat = if roster.is_complete {
+        ""
+    } else {
+        "; the input has no member list, so there may be others"
+    };
+    (
+        Verdict::Healthy,
+        format!("the cluster has a leader and {members}{caveat}"),
+    )
+}
+
+fn without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
+    let leaderless = names(roster, |state| state == SavedState::NoLeader);
+    let is_lost = (leaderless.is_some() || roster.is_complete && view.quorum_is_lost())
+        && roster.lacks_quorum_without(SavedState::is_failing);
+    if !is_lost {
+        let summary = "the input does not show whether the cluster has a quorum";
+        return match names(roster, SavedState::is_failing) {
+            Some(names) => (Verdict::Degraded, format!("{summary}; check {names}")),
+            None => (Verdict::Unknown, summary.to_owned()),
+        };
+    }
+    let mut summary = match leaderless {
+        Some(names) => format!("{names} cannot elect a leader, and no other member shows one"),
+        None => "too many voting members have stopped or exited".to_owned(),
+    };
+    if view.quorum.unknown_voters >= view.quorum.quorum {
+        summary += "; the unreachable members may still have a quorum if the network is split";
+    }
+    (Verdict::QuorumLost, summary)
+}
+
+fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
+    const CHECK: &str = "Saved files can be outdated, so check the cluster before you change it:";
+    let (text, command) = match (verdict, platform) {
+        (Verdict::Healthy, _) => return None,
+        (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status"),
+        (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster"),
+        (Verdict::QuorumLost, _) => (
+            "Keep every data directory. This command changes nothing, and shows how to restore the quorum:",
+            "kubectl etcd-replace recover --dry-run",
+        ),
+        _ => (CHECK, "kubectl etcd-health"),
+    };
+    Some(Remedy {
+        text: text.to_owned(),
+        commands: vec![command.to_owned()],
+    })
+}

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Derives each member's state from all the logs together. The log of a member that was killed just
+//! ends, so only the other logs show that it is outdated.
+
+use std::collections::BTreeMap;
+
+use etcd_logs::{Finding, MemberLog, MemberState, Wrapper};
+use jiff::{SignedDuration, Timestamp};
+
+use super::roster::{Roster, SavedMember, SavedState};
+use crate::model::MemberId;
+
+/// Members log the same event this far apart.
+const SKEW: SignedDuration = SignedDuration::from_secs(2);
+/// The logs of one incident are saved within about this time.
+const COLLECTION_TIME: SignedDuration = SignedDuration::from_mins(30);
+const PEER_FAILURES: [&str; 5] = [
+    "peer-unhealthy",
+    "peer-lost",
+    "peer-url",
+    "net-refused",
+    "net-timeout",
+];
+
+/// The latest log of each member, by its position in the roster.
+type Latest<'l> = BTreeMap<usize, &'l MemberLog>;
+
+fn end(log: &MemberLog) -> Option<Timestamp> {
+    log.diagnosis.window.stats.last_time
+}
+
+fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDuration) -> bool {
+    time.zip(other)
+        .is_some_and(|(time, other)| time.duration_since(other) > margin)
+}
+
+/// Returns the peers that a running member cannot reach.
+fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
+    let failures = log
+        .diagnosis
+        .current()
+        .filter(|found| log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&found.id.as_str()));
+    failures.flat_map(|found| {
+        found
+            .peers
+            .iter()
+            .filter_map(move |peer| Some((peer.parse().ok()?, found)))
+    })
+}
+
+fn has_lost(log: &MemberLog, peer: &MemberLog) -> bool {
+    lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
+}
+
+pub(super) fn name_of(log: &MemberLog) -> &str {
+    let name = log
+        .diagnosis
+        .identity
+        .name
+        .as_ref()
+        .filter(|name| *name != "default");
+    name.or(log.member.as_ref())
+        .or(log.files.last())
+        .map_or("", String::as_str)
+}
+
+impl SavedMember {
+    pub fn is_writer_of(&self, log: &MemberLog) -> bool {
+        self.is(log.id.map(MemberId), name_of(log))
+    }
+}
+
+impl Roster {
+    pub(super) fn add_logs(&mut self, logs: &[&MemberLog]) {
+        let listing = logs.iter().filter(|log| !log.voters.is_empty());
+        // A member that has not finished starting may have replayed only some membership changes.
+        let newest = listing.max_by_key(|log| (log.leader_seen_at.is_some(), end(log)));
+        if let Some(log) = newest.filter(|_| !self.is_complete) {
+            for id in log.voters.iter().copied().map(MemberId) {
+                self.position(Some(id), &id.to_string());
+            }
+            self.is_complete = true;
+        }
+        let mut latest = Latest::new();
+        for log in logs {
+            let known = latest
+                .entry(self.position(log.id.map(MemberId), name_of(log)))
+                .or_insert(log);
+            // RKE2's journal has the lines of a temporary etcd, and the pod's log has the real member.
+            let preference = |log: &MemberLog| {
+                let stats = &log.diagnosis.window.stats;
+                (
+                    stats.wrapper != Some(Wrapper::Journald) || stats.second_hand_lines == 0,
+                    end(log),
+                )
+            };
+            if preference(log) > preference(known) {
+                *known = log;
+            }
+        }
+        for (position, log) in &latest {
+            let (state, detail) = own_state(log);
+            self.members[*position].set(state, detail);
+        }
+        self.discard_outdated_leaders(&latest);
+        self.mark_unreachable(&latest);
+    }
+
+    /// After a member lost its leader or a majority exited, a log shows a leader only if it continues.
+    fn discard_outdated_leaders(&mut self, latest: &Latest<'_>) {
+        let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
+        let losses = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
+            let member = &self.members[*position];
+            let since = match member.state {
+                _ if !member.is_voter && member.id.is_some() => return None,
+                SavedState::NoLeader => log.diagnosis.leaderless()?.first.time,
+                SavedState::Down if is_majority_down => end(log),
+                _ => return None,
+            };
+            Some((*log, since))
+        }));
+        for (position, log) in latest {
+            let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
+                let continues = is_after(end(log), *since, SKEW)
+                    || is_after(log.leader_seen_at, *since, SignedDuration::ZERO)
+                    || !is_majority_down
+                        && other.id.is_some()
+                        && has_lost(log, other)
+                        && !is_after(*since, end(log), SKEW);
+                continues && !is_after(end(other), end(log), COLLECTION_TIME)
+            };
+            let member = &mut self.members[*position];
+            if member.state.shows_leader() && !losses.iter().all(outlasts) {
+                member.set(
+                    SavedState::Unknown,
+                    "has a log that ends too early to show its current state",
+                );
+            }
+        }
+    }
+
+    fn mark_unreachable(&mut self, latest: &Latest<'_>) {
+        for (witness_position, witness) in latest {
+            if !self.members[*witness_position].is_voter && witness.id.is_some() {
+                continue;
+            }
+            for (id, failure) in lost_peers(witness) {
+                let position = self.position(Some(id), &id.to_string());
+                let log = latest.get(&position);
+                // A running peer would have logged the broken connection too.
+                let is_silent = |log: &MemberLog| {
+                    !has_lost(log, witness) && !is_after(end(log), failure.last.time, SKEW)
+                };
+                let is_witness_cut_off = witness.diagnosis.leaderless().is_some();
+                let member = &mut self.members[position];
+                let may_be_gone = member.state == SavedState::Unknown
+                    || member.state == SavedState::Working && !is_witness_cut_off;
+                if may_be_gone
+                    && log.is_none_or(|log| {
+                        is_silent(log) || log.diagnosis.state == MemberState::Starting
+                    })
+                {
+                    let ends = log
+                        .and_then(|log| end(log))
+                        .map(|time| format!(", and its own log ends at {time:.0}"));
+                    member.set(
+                        SavedState::Unreachable,
+                        format!(
+                            "is unreachable from {}{}",
+                            name_of(witness),
+                            ends.unwrap_or_default()
+                        ),
+                    );
+                }
+                for (position, other) in latest
+                    .iter()
+                    .filter(|_| log.is_none() && !is_witness_cut_off)
+                {
+                    let member = &mut self.members[*position];
+                    if member.id.is_none()
+                        && member.state == SavedState::Working
+                        && lost_peers(other).next().is_none()
+                        && is_silent(other)
+                    {
+                        member.set(
+                            SavedState::Unknown,
+                            format!("has a log without a member ID, and may be {id}"),
+                        );
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn own_state(log: &MemberLog) -> (SavedState, String) {
+    let diagnosis = &log.diagnosis;
+    let cause = diagnosis
+        .cause
+        .as_ref()
+        .map(|cause| format!(" [{}]", cause.id))
+        .unwrap_or_default();
+    match diagnosis.state {
+        MemberState::Crashed => (SavedState::Down, format!("has exited{cause}")),
+        MemberState::Stopped => (SavedState::Down, "was stopped".to_owned()),
+        _ if diagnosis.leaderless().is_some() => (
+            SavedState::NoLeader,
+            format!("is not in contact with a leader{cause}"),
+        ),
+        _ if diagnosis.is_catching_up() => (
+            SavedState::NotServing,
+            "is catching up with the leader".to_owned(),
+        ),
+        _ if log.is_working => (SavedState::Working, format!("is working{cause}")),
+        MemberState::Starting if log.leader_seen_at.is_some() => (
+            SavedState::NotServing,
+            format!("has a leader and is still starting{cause}"),
+        ),
+        MemberState::Starting => (SavedState::Unknown, format!("is still starting{cause}")),
+        _ => (
+            SavedState::Unknown,
+            format!("has a log that does not show its state{cause}"),
+        ),
+    }
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Presents saved evidence as an observation, so that the rules of a live check can judge it.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::roster::{Roster, SavedMember, SavedState};
+use crate::model::{
+    AccessReport, Alarm, ClusterId, Finding, ListSource, ListedMember, MemberId, MemberObservation,
+    OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe, Remedy, ResponseHeader,
+    Severity, Via,
+};
+use crate::rules::catalogue;
+use crate::view::ClusterView;
+
+/// The prefixes of the rules that need only statuses and alarms. The others would describe requests
+/// that were never made.
+const STATUS_RULES: &[&str] = &[
+    "alarm-",
+    "db-",
+    "version-",
+    "storage-version-",
+    "leaders-differ",
+    "terms-differ",
+    "raft-lag",
+    "applied-lag",
+];
+/// The prefixes of the rules that need the output of `member list`.
+const LIST_RULES: &[&str] = &[
+    "member-unstarted",
+    "duplicate-",
+    "even-voters",
+    "too-many-voters",
+    "learner-present",
+];
+
+fn answered<T>(value: T) -> Probe<T> {
+    Probe::answered(value, Duration::ZERO)
+}
+
+impl Roster {
+    pub(super) fn observation(&self, alarms: &[Alarm]) -> Observation {
+        // Without a list, an unknown ID does not show that the member was removed.
+        let is_known =
+            |id| self.is_complete || self.members.iter().any(|member| member.id == Some(id));
+        let alarms = Vec::from_iter(alarms.iter().map(|alarm| Alarm {
+            member_id: if is_known(alarm.member_id) {
+                alarm.member_id
+            } else {
+                MemberId(0)
+            },
+            ..*alarm
+        }));
+        let members = self
+            .members
+            .iter()
+            .filter(|member| member.is_voter || member.listed.is_some() || member.status.is_some());
+        Observation {
+            schema: OBSERVATION_SCHEMA.to_owned(),
+            taken_at: Timestamp::UNIX_EPOCH,
+            access: AccessReport {
+                via: Via::Endpoints,
+                source: "saved files".to_owned(),
+                distribution: None,
+                flags: Vec::new(),
+                from_cache: None,
+                notes: Vec::new(),
+                without_process: Vec::new(),
+            },
+            cluster_id: Some(ClusterId::default()),
+            list_source: ListSource::Serializable {
+                member: "etcdctl".to_owned(),
+            },
+            members: members
+                .zip(1..)
+                .map(|(member, number)| observe(member, MemberId(number), &alarms))
+                .collect(),
+            hash_revision: None,
+            kubernetes: None,
+            manifest_folders: Vec::new(),
+        }
+    }
+
+    /// Returns the findings that etcdctl's output supports, with general advice. A specific repair
+    /// needs a live check.
+    pub(super) fn findings(&self, view: &ClusterView<'_>) -> Vec<Finding> {
+        let has_list = self.members.iter().any(|member| member.listed.is_some());
+        let mut findings = view.check_all();
+        findings.retain(|finding| {
+            let mut rules = STATUS_RULES
+                .iter()
+                .chain(LIST_RULES.iter().filter(|_| has_list));
+            finding.severity > Severity::Info
+                && rules.any(|prefix| finding.id.as_str().starts_with(prefix))
+        });
+        for finding in &mut findings {
+            let rule = catalogue().find(|(_, rule)| finding.id == rule.id);
+            finding.remedy = Remedy {
+                text: rule.map_or("", |(_, rule)| rule.remedy).to_owned(),
+                commands: Vec::new(),
+            };
+        }
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        findings
+    }
+}
+
+fn observe(member: &SavedMember, fallback_id: MemberId, alarms: &[Alarm]) -> MemberObservation {
+    let id = member.id.unwrap_or(fallback_id);
+    let mut status = member.status.clone();
+    // Tables have no cluster ID, so the IDs are compared before this point.
+    status
+        .iter_mut()
+        .for_each(|status| status.header.cluster_id = ClusterId::default());
+    let header = status.as_ref().map_or(
+        ResponseHeader {
+            member_id: id,
+            ..ResponseHeader::default()
+        },
+        |status| status.header,
+    );
+    let read = answered(ReadProbe { header });
+    let failed = |kind| Probe::failed(kind, &member.detail);
+    let (linearizable_read, serializable_read) = match member.state {
+        SavedState::Working | SavedState::Conflicting => (read.clone(), read),
+        SavedState::NotServing => (failed(ProbeErrorKind::NoAnswer), read),
+        SavedState::NoLeader => (failed(ProbeErrorKind::NoLeader), read),
+        SavedState::Down => (failed(ProbeErrorKind::NoAnswer), Probe::NotTried),
+        SavedState::Unreachable | SavedState::Unknown => (Probe::NotTried, Probe::NotTried),
+    };
+    let listed = || ListedMember {
+        id,
+        name: member.name.clone(),
+        is_learner: !member.is_voter,
+        ..ListedMember::default()
+    };
+    MemberObservation {
+        listed: Some(member.listed.clone().unwrap_or_else(listed)),
+        label: member.name.clone(),
+        status: status.map_or(Probe::NotTried, answered),
+        linearizable_read,
+        serializable_read,
+        alarms: answered(alarms.to_vec()),
+        ..MemberObservation::default()
+    }
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The members that the input mentions, and what it shows about each.
+
+use serde::Serialize;
+
+use crate::model::{ListedMember, MemberId, Status};
+use crate::view::quorum_size;
+
+/// A member's state at the end of the input.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SavedState {
+    /// The member serves clients and has a leader.
+    Working,
+    /// The member has a leader, but does not serve requests.
+    NotServing,
+    NoLeader,
+    /// The member's own log shows that it is not running in this cluster.
+    Down,
+    /// A peer or etcdctl cannot reach the member, which may still be running.
+    Unreachable,
+    /// etcdctl and the member's log disagree, probably because they were saved at different times.
+    Conflicting,
+    #[default]
+    Unknown,
+}
+
+impl SavedState {
+    pub(super) fn shows_leader(self) -> bool {
+        matches!(self, Self::Working | Self::NotServing | Self::Conflicting)
+    }
+
+    pub(super) fn is_failing(self) -> bool {
+        matches!(
+            self,
+            Self::NotServing | Self::NoLeader | Self::Down | Self::Unreachable
+        )
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SavedMember {
+    pub name: String,
+    pub id: Option<MemberId>,
+    pub state: SavedState,
+    /// The evidence for the state, as a clause that follows the name.
+    pub detail: String,
+    /// False for a learner and for a member that the member list lacks.
+    pub is_voter: bool,
+    #[serde(skip)]
+    pub(super) listed: Option<ListedMember>,
+    #[serde(skip)]
+    pub(super) status: Option<Status>,
+}
+
+impl SavedMember {
+    pub(super) fn is(&self, id: Option<MemberId>, name: &str) -> bool {
+        match id.zip(self.id) {
+            Some((id, own)) => id == own,
+            // A static pod is called etcd-NODE.
+            None => self.name == name || name.strip_prefix("etcd-") == Some(&self.name),
+        }
+    }
+
+    pub(super) fn set(&mut self, state: SavedState, detail: impl Into<String>) {
+        (self.state, self.detail) = (state, detail.into());
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Roster {
+    pub(super) members: Vec<SavedMember>,
+    /// Whether the input lists all voting members.
+    pub(super) is_complete: bool,
+}
+
+impl Roster {
+    /// Returns the position of the member with this ID, or else with this name. Adds it if it is new.
+    pub(super) fn position(&mut self, id: Option<MemberId>, name: &str) -> usize {
+        let position = self
+            .members
+            .iter()
+            .position(|member| member.is(id, name))
+            .unwrap_or(self.members.len());
+        match self.members.get_mut(position) {
+            Some(member) if member.id.is_some_and(|id| id.to_string() == member.name) => {
+                name.clone_into(&mut member.name)
+            }
+            Some(member) => member.id = member.id.or(id),
+            None => self.members.push(SavedMember {
+                name: name.to_owned(),
+                id,
+                detail: "has no log or status in the input".to_owned(),
+                is_voter: !self.is_complete,
+                ..SavedMember::default()
+            }),
+        }
+        position
+    }
+
+    pub(super) fn member(&mut self, id: Option<MemberId>, name: &str) -> &mut SavedMember {
+        let position = self.position(id, name);
+        &mut self.members[position]
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = &SavedMember> {
+        self.members.iter().filter(|member| member.is_voter)
+    }
+
+    /// Whether too few voters are left for a quorum without those in these states.
+    pub(super) fn lacks_quorum_without(&self, is_lost: impl Fn(SavedState) -> bool) -> bool {
+        let left = self
+            .voters()
+            .filter(|member| !is_lost(member.state))
+            .count();
+        // Without a list, one lost member may be one of three.
+        let unseen = if self.is_complete {
+            0
+        } else {
+            3_usize.saturating_sub(self.voters().count())
+        };
+        left + unseen < quorum_size(self.voters().count() + unseen)
+    }
+
+    /// Leaves out learners and former members, but not members whose ID is unknown.
+    pub(super) fn possible_voters(&self) -> impl Iterator<Item = &SavedMember> {
+        self.members
+            .iter()
+            .filter(|member| member.is_voter || member.id.is_none())
+    }
+}

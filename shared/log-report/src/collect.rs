@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Passes each file of the input to the log scanner and to the parser of etcdctl's output.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use archive::{Stream, Visitor};
+use base::error::{Explain as _, ShownError};
+use diagnosis::saved::EtcdctlOutput;
+use etcd_logs::{LogError, LogFile, SavedLogs, Verdict, catalogue, sanitize};
+
+use crate::etcdctl;
+use crate::layouts::{Kind, SEARCHED_PLACES, classify, is_about_etcd, platform};
+use crate::report::Report;
+
+const MAX_FILES: usize = 1000;
+/// The number of unreadable files that the report names.
+const MAX_UNREAD: usize = 20;
+
+/// Diagnoses files, directories and archives together. `-` is standard input.
+///
+/// # Errors
+/// An input is unreadable or exceeds a limit, or there is nothing about etcd.
+pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, ShownError> {
+    let catalogue = catalogue().map_err(|error| {
+        ShownError::failed("the built-in catalogue cannot be read").caused_by(error)
+    })?;
+    let (mut logs, mut outputs, mut unread) =
+        (SavedLogs::new(catalogue), BTreeMap::new(), Vec::new());
+    let (mut has_bundle, mut empty_bundles) = (false, Vec::new());
+    for input in inputs {
+        let mut collector = Collector {
+            name: if input == Path::new("-") {
+                "standard input".to_owned()
+            } else {
+                input.display().to_string()
+            },
+            has_several_inputs: inputs.len() > 1,
+            is_bundle: true,
+            logs: SavedLogs::new(catalogue),
+            system_logs: SavedLogs::new(catalogue),
+            outputs: &mut outputs,
+            unread: &mut unread,
+            files: 0,
+            error: None,
+        };
+        let walked = archive::walk(input, &mut collector);
+        let name = collector.name;
+        walked.map_err(|error| {
+            ShownError::unknown(format!("cannot read {name:?}"))
+                .caused_by(sanitize(&error.to_string()))
+                .hinted("pass a complete and readable file, or extract the etcd logs and pass only those")
+        })?;
+        let failed = ShownError::unknown(format!("cannot diagnose {name:?}"));
+        match collector.error {
+            // A log is often empty right after it was rotated.
+            Some(LogError::Empty) if inputs.len() > 1 => warn(&format!("{name:?} is empty")),
+            Some(error) => {
+                return Err(failed
+                    .caused_by(cause(&error))
+                    .hinted(error.hint().unwrap_or_default()));
+            }
+            None if collector.files > MAX_FILES => {
+                return Err(failed
+                    .caused_by(format!(
+                        "the contents exceed the limit of {MAX_FILES} files about etcd"
+                    ))
+                    .hinted("pass only the latest logs of one cluster"));
+            }
+            None if collector.files == 0 => empty_bundles.push(format!("{name:?}")),
+            None => {}
+        }
+        has_bundle |= collector.is_bundle;
+        if !collector.logs.has_member_log() {
+            logs.extend(collector.system_logs);
+        }
+        logs.extend(collector.logs);
+    }
+    let mut members = logs.diagnose()?;
+    if has_bundle && members.iter().any(|log| !log.is_second_hand()) {
+        members.retain(|log| !log.is_second_hand() || log.diagnosis.verdict > Verdict::Unknown);
+    }
+    if !empty_bundles.is_empty() {
+        let message = format!("found no etcd logs in {}", empty_bundles.join(", "));
+        if members.is_empty() && outputs.is_empty() {
+            return Err(unread.iter().fold(ShownError::unknown(message), ShownError::caused_by)
+                .hinted(SEARCHED_PLACES)
+                .hinted("links are not followed; pass the log by name, or check a data directory with:\n  kubectl etcd-health db DIR"));
+        }
+        warn(&message);
+    } else if members.is_empty() && outputs.is_empty() {
+        return Err(LogError::Empty.into());
+    }
+    Ok(Report::new(
+        catalogue,
+        members,
+        &Vec::from_iter(outputs.into_values()),
+        unread,
+        has_bundle,
+    ))
+}
+
+fn cause(error: &LogError) -> String {
+    std::error::Error::source(error)
+        .unwrap_or(error)
+        .to_string()
+}
+
+/// Reads one argument of the command.
+struct Collector<'a> {
+    name: String,
+    has_several_inputs: bool,
+    is_bundle: bool,
+    logs: SavedLogs<'static>,
+    system_logs: SavedLogs<'static>,
+    /// etcdctl's output, by the directory that it was saved in.
+    outputs: &'a mut BTreeMap<String, EtcdctlOutput>,
+    unread: &'a mut Vec<String>,
+    /// The number of files that had something about etcd.
+    files: usize,
+    /// An error that ends the command.
+    error: Option<LogError>,
+}
+
+impl Collector<'_> {
+    /// Includes the argument's own path, because it can be a subdirectory of a bundle.
+    fn full_path(&self, path: &str) -> String {
+        format!("{}/{path}", self.name.trim_end_matches('/'))
+    }
+
+    fn display_name(&self, path: &str) -> String {
+        match path {
+            "" => self.name.clone(),
+            _ if self.has_several_inputs => self.full_path(path),
+            _ => path.to_owned(),
+        }
+    }
+
+    fn note_unread(&mut self, path: &str, reason: &str) {
+        if self.unread.len() < MAX_UNREAD {
+            self.unread
+                .push(sanitize(&format!("{}: {reason}", self.display_name(path))));
+        }
+    }
+
+    fn read(
+        &mut self,
+        path: &str,
+        kind: Kind<'_>,
+        contents: &mut Stream<'_>,
+    ) -> Result<(), LogError> {
+        let name = self.display_name(path);
+        let file = LogFile {
+            name: &name,
+            is_one_of_several: self.is_bundle || self.has_several_inputs,
+            member: if let Kind::Log(member) = kind {
+                member
+            } else {
+                None
+            },
+            platform: platform(&name),
+        };
+        // A service's log can have old etcdctl output from a startup script.
+        let may_have_output = matches!(kind, Kind::Etcdctl | Kind::Unknown);
+        let mut output = None;
+        let mut filter = |text: &str| {
+            let rest = may_have_output
+                .then(|| etcdctl::extract(text, &mut output))
+                .flatten();
+            if kind == Kind::Etcdctl {
+                Some(String::new())
+            } else {
+                rest
+            }
+        };
+        let logs = if kind == Kind::SystemLog {
+            &mut self.system_logs
+        } else {
+            &mut self.logs
+        };
+        let result = logs.read(file, contents, &mut filter);
+        let Some(output) = output else {
+            return result;
+        };
+        let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
+        etcdctl::merge(
+            self.outputs.entry(directory.to_owned()).or_default(),
+            output,
+        )?;
+        match result {
+            Err(LogError::NotALog { .. }) => Ok(()),
+            result => result,
+        }
+    }
+}
+
+/// The directories above the argument can identify a file, but do not exclude one.
+fn kind_of<'p>(path: &'p str, full_path: &'p str) -> Kind<'p> {
+    match classify(full_path) {
+        Kind::Unrelated => classify(path),
+        kind => kind,
+    }
+}
+
+impl Visitor for Collector<'_> {
+    fn wants(&self, path: &str) -> bool {
+        self.files <= MAX_FILES
+            && self.error.is_none()
+            && match kind_of(path, &self.full_path(path)) {
+                Kind::SystemLog => !self.logs.has_member_log(),
+                kind => kind != Kind::Unrelated,
+            }
+    }
+
+    fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
+        if path.is_empty() {
+            (self.is_bundle, self.files) = (false, 1);
+            self.error = self.read(path, Kind::Unknown, contents).err();
+            return;
+        }
+        let full_path = self.full_path(path);
+        let kind = kind_of(path, &full_path);
+        if kind == Kind::Unknown && path.ends_with(".zip") {
+            return self.note_unread(path, "a zip file inside an archive must be extracted first");
+        }
+        if !self.wants(path) || kind == Kind::Unknown && !is_about_etcd(contents.start()) {
+            return;
+        }
+        match self.read(path, kind, contents) {
+            Ok(()) => self.files += 1,
+            Err(LogError::Empty | LogError::NotALog { .. }) => {}
+            Err(LogError::NotText { .. }) if kind == Kind::Unknown => {}
+            Err(_) if kind == Kind::SystemLog => {}
+            Err(error @ LogError::TooManyMembers) => self.error = Some(error),
+            Err(error) => self.note_unread(path, &cause(&error)),
+        }
+    }
+
+    fn unreadable(&mut self, path: &str, error: &io::Error) {
+        self.note_unread(path, &error.to_string());
+    }
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Separates etcdctl's output from the text around it, and combines the results for each endpoint.
+
+use diagnosis::model::{Alarm, MemberId};
+use diagnosis::saved::{Answer, EtcdctlOutput};
+use etcd_logs::{LogError, MAX_MEMBERS, sanitize};
+use memchr::memmem;
+
+use super::row::{Row, alarm_kind, alarms_in};
+use super::{json, text};
+
+/// A quick test that rules out almost every log.
+pub(crate) fn may_be_output(text: &[u8]) -> bool {
+    const MARKERS: &[&str] = &[
+        "started, ",
+        "started |",
+        "B, true",
+        "B, false",
+        "B |",
+        " HEALTH ",
+        "healthy: ",
+        "status of endpoint",
+        "memberID",
+        "alarm:CORRUPT",
+        "\"cluster_id\"",
+        "\"health\"",
+        "\"alarms\"",
+    ];
+    text.trim_ascii() == b"{}"
+        || MARKERS
+            .iter()
+            .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
+}
+
+/// Adds the results in `text` to `output`, and returns the text with their lines left blank. If every
+/// request failed, it returns `None`, because the log signatures explain etcdctl's errors.
+pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<String> {
+    if !may_be_output(text.as_bytes()) {
+        return None;
+    }
+    let (mut rows, mut retries, mut has_json) = (Vec::new(), Vec::new(), false);
+    let (mut kept, mut rest) = (String::new(), text);
+    while let Some(raw) = rest.split_inclusive('\n').next() {
+        let line = raw.trim();
+        let mut length = raw.len();
+        if let Some((found, bytes)) = document(line, rest) {
+            rows.extend(found);
+            (length, has_json) = (bytes, true);
+        } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
+            retries.push(line);
+        } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
+            kept.push_str(raw.trim_end_matches('\n'));
+        }
+        // Evidence keeps its line numbers.
+        kept.extend(rest[..length].matches('\n'));
+        rest = &rest[length..];
+    }
+    if rows.is_empty() && !(has_json && kept.trim().is_empty()) {
+        return None;
+    }
+    let output = output.get_or_insert_default();
+    for row in rows {
+        add(output, row, &retries);
+    }
+    output.reached_etcd().then_some(kept)
+}
+
+/// Parses the JSON document at the start of `text`, and returns its rows and its length.
+fn document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)> {
+    if !first_line.starts_with(['{', '[']) || first_line.starts_with("{\"level\"") {
+        return None;
+    }
+    let mut documents = serde_json::Deserializer::from_str(text).into_iter();
+    Some((
+        json::rows(&documents.next()?.ok()?)?,
+        documents.byte_offset(),
+    ))
+}
+
+fn is_prompt_or_summary(line: &str) -> bool {
+    let is_prompt = |(before, _): (&str, &str)| before.is_empty() || before.contains(['$', '#']);
+    line == "Error: unhealthy cluster" || line.split_once("etcdctl ").is_some_and(is_prompt)
+}
+
+fn answer(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
+    let known = output
+        .answers
+        .iter()
+        .position(|answer| answer.endpoint == endpoint);
+    let position = known.unwrap_or(output.answers.len());
+    if known.is_none() {
+        output.answers.push(Answer {
+            endpoint,
+            ..Answer::default()
+        });
+    }
+    &mut output.answers[position]
+}
+
+/// A later result replaces an earlier one.
+fn add(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
+    // etcdctl reports most failures as a timeout, and logs the real reason separately.
+    let explain = |endpoint: &str, error: String| {
+        let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
+        let about_it = retries.iter().filter(|line| line.contains(&target));
+        let mut reasons =
+            about_it.filter_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
+        reasons.next().map_or(error, sanitize)
+    };
+    match row {
+        Row::Member(member) => {
+            output.members.retain(|known| known.id != member.id);
+            output.members.push(member);
+        }
+        Row::Alarm(alarm) => output.alarms.push(alarm),
+        Row::Status(endpoint, status) => {
+            let mut status = status.map_err(|error| explain(&endpoint, error));
+            if let Ok(status) = &mut status {
+                let errors = status.errors.join(" ");
+                output.alarms.extend(alarms_in(&errors));
+                if errors.contains("no leader") {
+                    status.leader = MemberId(0);
+                }
+            }
+            answer(output, endpoint).status = Some(status);
+        }
+        Row::Health(endpoint, health) => {
+            let mut health = health.map_err(|error| explain(&endpoint, error));
+            // etcdctl looks for alarms only after its read has succeeded.
+            if let Some(kinds) = health
+                .as_ref()
+                .err()
+                .and_then(|error| error.strip_prefix("Active Alarm(s):"))
+            {
+                output
+                    .alarms
+                    .extend(kinds.split_whitespace().map(|kind| Alarm {
+                        member_id: MemberId(0),
+                        kind: alarm_kind(kind),
+                    }));
+                health = Ok(());
+            }
+            answer(output, endpoint).health = Some(health);
+        }
+    }
+}
+
+/// Adds the output in one file to that of the other files in its directory.
+pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(), LogError> {
+    if !file.members.is_empty() {
+        output.members = file.members;
+    }
+    output.alarms.extend(file.alarms);
+    output
+        .alarms
+        .sort_unstable_by_key(|alarm| (alarm.kind, std::cmp::Reverse(alarm.member_id)));
+    output
+        .alarms
+        .dedup_by(|alarm, kept| alarm == kept || alarm.kind == kept.kind && alarm.member_id.0 == 0);
+    for new in file.answers {
+        let known = answer(output, new.endpoint);
+        known.status = new.status.or(known.status.take());
+        known.health = new.health.or(known.health.take());
+    }
+    if output
+        .members
+        .len()
+        .max(output.answers.len())
+        .max(output.alarms.len() / 2)
+        > MAX_MEMBERS
+    {
+        return Err(LogError::TooManyMembers);
+    }
+    Ok(())
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The output of `-w json`, and of etcd's HTTP gateway.
+
+use diagnosis::model::{
+    Alarm, AlarmKind, ClusterId, ListedMember, MemberId, ResponseHeader, Status,
+};
+use etcd_logs::sanitize;
+use serde_json::Value;
+
+use super::row::{Row, alarm_kind};
+
+/// Returns `None` if etcdctl did not write the document.
+pub(super) fn rows(document: &Value) -> Option<Vec<Row>> {
+    if let Some(members) = document["members"].as_array() {
+        members.iter().map(member).collect()
+    } else if let Some(alarms) = document["alarms"].as_array() {
+        Some(alarms.iter().map(alarm).collect())
+    } else if let Some(fields) = document.as_object() {
+        // An empty alarm list has at most a header.
+        fields.keys().all(|name| name == "header").then(Vec::new)
+    } else {
+        document.as_array()?.iter().map(endpoint).collect()
+    }
+}
+
+/// The gateway writes numbers as decimal strings.
+fn number(value: &Value) -> u64 {
+    value
+        .as_u64()
+        .or_else(|| value.as_str()?.parse().ok())
+        .unwrap_or(0)
+}
+
+/// `--hex` writes IDs with at most 16 digits. A decimal ID is almost always longer.
+fn id(value: &Value) -> u64 {
+    let hex = value.as_str().filter(|text| text.len() <= 16);
+    hex.and_then(|text| u64::from_str_radix(text, 16).ok())
+        .unwrap_or_else(|| number(value))
+}
+
+fn text(value: &Value) -> String {
+    sanitize(value.as_str().unwrap_or_default())
+}
+
+fn texts(value: &Value) -> Vec<String> {
+    value.as_array().into_iter().flatten().map(text).collect()
+}
+
+fn member(value: &Value) -> Option<Row> {
+    Some(Row::Member(ListedMember {
+        id: MemberId(id(value.get("ID")?)),
+        name: text(&value["name"]),
+        peer_urls: texts(value.get("peerURLs")?),
+        client_urls: texts(&value["clientURLs"]),
+        is_learner: value["isLearner"] == true,
+    }))
+}
+
+fn alarm(value: &Value) -> Row {
+    Row::Alarm(Alarm {
+        member_id: MemberId(id(&value["memberID"])),
+        kind: match number(&value["alarm"]) {
+            1 => AlarmKind::NoSpace,
+            2 => AlarmKind::Corrupt,
+            _ => alarm_kind(&text(&value["alarm"])),
+        },
+    })
+}
+
+fn endpoint(value: &Value) -> Option<Row> {
+    if let Some(is_healthy) = value["health"].as_bool() {
+        let health = is_healthy
+            .then_some(())
+            .ok_or_else(|| text(&value["error"]));
+        return Some(Row::Health(text(value.get("endpoint")?), health));
+    }
+    let (status, header) = (&value["Status"], value["Status"].get("header")?);
+    let signed = |value| i64::try_from(number(value)).unwrap_or(0);
+    let status = Status {
+        header: ResponseHeader {
+            cluster_id: ClusterId(id(&header["cluster_id"])),
+            member_id: MemberId(id(&header["member_id"])),
+            revision: signed(&header["revision"]),
+            raft_term: number(&header["raft_term"]),
+        },
+        version: text(&status["version"]),
+        db_size_bytes: signed(&status["dbSize"]),
+        db_size_in_use_bytes: signed(&status["dbSizeInUse"]),
+        db_size_quota_bytes: signed(&status["dbSizeQuota"]),
+        leader: MemberId(id(&status["leader"])),
+        raft_index: number(&status["raftIndex"]),
+        raft_term: number(&status["raftTerm"]),
+        raft_applied_index: number(&status["raftAppliedIndex"]),
+        errors: texts(&status["errors"]),
+        is_learner: status["isLearner"] == true,
+        storage_version: text(&status["storageVersion"]),
+    };
+    Some(Row::Status(text(value.get("Endpoint")?), Ok(status)))
+}

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! One result of etcdctl, whatever its format.
+
+use diagnosis::model::{Alarm, AlarmKind, ListedMember, MemberId, Status};
+
+pub(super) enum Row {
+    Member(ListedMember),
+    Status(String, Result<Status, String>),
+    Health(String, Result<(), String>),
+    Alarm(Alarm),
+}
+
+pub(super) fn alarm_kind(text: &str) -> AlarmKind {
+    match text {
+        _ if text.starts_with("NOSPACE") => AlarmKind::NoSpace,
+        _ if text.starts_with("CORRUPT") => AlarmKind::Corrupt,
+        _ => AlarmKind::Other,
+    }
+}
+
+/// Finds each `memberID:123 alarm:NOSPACE`. etcd leaves out an ID of 0.
+pub(super) fn alarms_in(text: &str) -> Vec<Alarm> {
+    let (mut alarms, mut member_id) = (Vec::new(), MemberId(0));
+    for word in text.split([' ', ',']) {
+        if let Some(id) = word.strip_prefix("memberID:") {
+            member_id = MemberId(id.parse().unwrap_or(0));
+        } else if let Some(kind) = word.strip_prefix("alarm:") {
+            alarms.push(Alarm {
+                member_id: std::mem::take(&mut member_id),
+                kind: alarm_kind(kind),
+            });
+        }
+    }
+    alarms
+}

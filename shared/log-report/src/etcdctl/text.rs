@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The output of `-w simple` and `-w table`, which have the same columns.
+
+use diagnosis::model::{ListedMember, MemberId, ResponseHeader, Status};
+use diagnosis::saved::UNNAMED_LEADER;
+use etcd_logs::sanitize;
+
+use super::row::{Row, alarms_in};
+
+/// Adds the result in a line to `rows`. Returns `None` if the line is not part of etcdctl's output.
+pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
+    if let Some(inner) = line.strip_prefix('|') {
+        let cells = Vec::from_iter(inner.strip_suffix('|')?.split('|').map(str::trim));
+        match (cells.as_slice(), rows.last_mut()) {
+            (["ENDPOINT" | "ID", ..], _) => {}
+            // A table wraps a long error onto further lines.
+            (["", ..], Some(Row::Status(_, Ok(status)))) => {
+                status.errors.push(sanitize(&cells.concat()))
+            }
+            (["", ..], Some(Row::Health(_, Err(error)))) => {
+                *error = sanitize(&format!("{error} {}", cells.concat()))
+            }
+            _ => rows.push(columns(&cells)?),
+        }
+    } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
+        rows.extend(alarms_in(line).into_iter().map(Row::Alarm));
+    } else if !line.starts_with("+--") {
+        let cells = || {
+            Vec::from_iter(
+                line.split(", ")
+                    .flat_map(|cell| match cell.strip_suffix(',') {
+                        Some(last) => vec![last, ""],
+                        None => vec![cell],
+                    }),
+            )
+        };
+        rows.push(sentence(line).or_else(|| columns(&cells()))?);
+    }
+    Some(())
+}
+
+fn endpoint(text: &str) -> Option<String> {
+    (text.contains(':') && !text.contains([' ', '"'])).then(|| sanitize(text))
+}
+
+fn sentence(line: &str) -> Option<Row> {
+    if let Some(rest) = line.strip_prefix("Failed to get the status of endpoint ") {
+        let (address, error) = rest.split_once(" (")?;
+        return Some(Row::Status(
+            endpoint(address)?,
+            Err(sanitize(error.trim_end_matches(')'))),
+        ));
+    }
+    let (address, rest) = line.split_once(' ')?;
+    let health = match rest.split_once(": ")? {
+        ("is healthy", _) => Ok(()),
+        ("is unhealthy", error) => Err(sanitize(
+            error.trim_start_matches("failed to commit proposal: "),
+        )),
+        _ => return None,
+    };
+    Some(Row::Health(endpoint(address)?, health))
+}
+
+fn columns(cells: &[&str]) -> Option<Row> {
+    let urls = |text: &str| text.split_terminator(',').map(sanitize).collect();
+    Some(match *cells {
+        [
+            id,
+            "started" | "unstarted",
+            name,
+            peers,
+            clients,
+            ref learner @ ..,
+        ] => Row::Member(ListedMember {
+            id: id.parse().ok()?,
+            name: sanitize(name),
+            peer_urls: urls(peers),
+            client_urls: urls(clients),
+            is_learner: learner == ["true"],
+        }),
+        [address, "true", _, _] => Row::Health(endpoint(address)?, Ok(())),
+        [address, "false", _, error] => Row::Health(endpoint(address)?, Err(sanitize(error))),
+        [address, id, version, ref rest @ ..] => Row::Status(
+            endpoint(address)?,
+            Ok(status(id.parse().ok()?, version, rest)?),
+        ),
+        _ => return None,
+    })
+}
+
+fn status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> {
+    let (sizes, raft) = cells.split_at(
+        cells
+            .iter()
+            .position(|cell| matches!(*cell, "true" | "false"))?,
+    );
+    let (storage_version, size, in_use, quota) = match *sizes {
+        [size] => ("", size, "", ""),
+        // etcdctl 3.6 added these columns.
+        [storage_version, size, in_use, _, quota] => (storage_version, size, in_use, quota),
+        _ => return None,
+    };
+    let (is_leader, is_learner, term, index, applied, errors) = match *raft {
+        [is_leader, is_learner, term, index, applied, ref errors @ ..] if !errors.is_empty() => {
+            (is_leader, is_learner, term, index, applied, errors)
+        }
+        // Without the errors, as in etcdctl 3.3, a follower's row does not show whether it has a leader.
+        ["true", term, index] => ("true", "false", term, index, "0", &[][..]),
+        _ => return None,
+    };
+    let raft_term = term.parse().ok()?;
+    Some(Status {
+        header: ResponseHeader {
+            member_id,
+            raft_term,
+            ..ResponseHeader::default()
+        },
+        version: sanitize(version),
+        db_size_bytes: bytes(size)?,
+        db_size_in_use_bytes: bytes(in_use).unwrap_or(0),
+        db_size_quota_bytes: bytes(quota).unwrap_or(0),
+        leader: if is_leader == "true" {
+            member_id
+        } else {
+            UNNAMED_LEADER
+        },
+        raft_index: index.parse().ok()?,
+        raft_term,
+        raft_applied_index: applied.parse().ok()?,
+        errors: errors
+            .iter()
+            .filter(|cell| cell.contains(':'))
+            .map(|cell| sanitize(cell))
+            .collect(),
+        is_learner: is_learner == "true",
+        storage_version: sanitize(storage_version),
+    })
+}
+
+/// Parses a size such as `2.1 GB`.
+fn bytes(text: &str) -> Option<i64> {
+    let (number, unit) = text.split_once(' ')?;
+    let (_, power) = ["B", "kB", "MB", "GB", "TB"]
+        .into_iter()
+        .zip(0..)
+        .find(|(known, _)| *known == unit)?;
+    Some((number.parse::<f64>().ok()? * 1000_f64.powi(power)) as i64)
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Recognizes the files about etcd in a directory or a support bundle.
+//!
+//! The layouts come from `rancher2_logs_collector.sh` in rancherlabs/support-tools, `gather_etcd` in
+//! openshift/must-gather, `collectors.go` in siderolabs/go-talos-support and `etcd.py` in sosreport/sos.
+
+use etcd_logs::Platform;
+use memchr::memmem;
+
+use crate::etcdctl::may_be_output;
+
+pub(crate) const SEARCHED_PLACES: &str = "\
+looked for files that start with etcd's log lines or etcdctl's output, for system logs, and in these places:
+  Rancher      podlogs/kube-system-etcd-*, containerlogs/etcd, journald/, etcd/
+  must-gather  namespaces/openshift-etcd/pods/*/etcd/, etcd_info/
+  Talos        service-logs/etcd.log
+  sosreport    sos_commands/etcd/, var/log/pods/*/etcd/";
+
+/// Collectors put other programs' output here. It can quote etcd, or come from an application's own etcd.
+const OTHER_PROGRAMS: &[&str] = &[
+    "podlogs",
+    "containerlogs",
+    "podinspect",
+    "containerinspect",
+    "kubectl",
+    "journald",
+    "systemlogs",
+    "namespaces",
+    "cluster-scoped-resources",
+    "host_service_logs",
+    "service-logs",
+    "kubernetes-logs",
+    "sos_commands",
+    "sos_strings",
+    "sos_logs",
+    "sos_reports",
+    "proc",
+    "sys",
+    ".git",
+];
+const OTHER_FORMATS: &[&str] = &[
+    ".yaml", ".yml", ".md", ".html", ".go", ".sh", ".py", ".pem", ".key", ".crt", ".wal", ".snap",
+    ".db", ".journal",
+];
+const ETCDCTL_COMMANDS: &[&str] = &[
+    "memberlist",
+    "endpointstatus",
+    "endpointhealth",
+    "alarmlist",
+];
+
+/// What a file's path shows about its contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind<'p> {
+    /// The log of etcd or of the service that runs it, with its pod or node if the path shows that.
+    Log(Option<&'p str>),
+    Etcdctl,
+    /// The log of a whole node. It is used only if etcd has no log of its own.
+    SystemLog,
+    /// Only the contents can show what it is.
+    Unknown,
+    Unrelated,
+}
+
+pub(crate) fn classify(path: &str) -> Kind<'_> {
+    let parts = Vec::from_iter(path.split('/'));
+    let Some((name, directories)) = parts.split_last() else {
+        return Kind::Unrelated;
+    };
+    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    let is_etcdctl = || {
+        let letters = name.replace(['_', '-'], "");
+        ETCDCTL_COMMANDS
+            .iter()
+            .any(|command| letters.contains(command))
+    };
+    match directories {
+        // macOS stores file attributes in entries that start with "._".
+        _ if starts(&["._"]) || OTHER_FORMATS.iter().any(|suffix| name.ends_with(suffix)) => {
+            Kind::Unrelated
+        }
+        [.., "etcd" | "etcd_info"] if is_etcdctl() => Kind::Etcdctl,
+        [.., "podlogs"] if starts(&["kube-system-etcd-"]) => Kind::Log(
+            name.trim_end_matches("-previous")
+                .strip_prefix("kube-system-"),
+        ),
+        [.., "containerlogs"] if *name == "etcd" => Kind::Log(None),
+        [.., "journald"] if starts(&["k3s", "rke2-server", "etcd"]) => Kind::Log(None),
+        [.., "openshift-etcd", "pods", pod, "etcd", "etcd", "logs"]
+        | [
+            ..,
+            "openshift-etcd",
+            "pods",
+            pod,
+            "etcd",
+            "etcd",
+            "logs",
+            "rotated",
+        ] => Kind::Log(Some(pod)),
+        [node @ .., "service-logs"] if starts(&["etcd.log"]) => Kind::Log(node.last().copied()),
+        // The kubelet names the directory NAMESPACE_POD_UID.
+        [.., pod, "etcd"]
+            if pod.starts_with("kube-system_") || pod.starts_with("openshift-etcd_") =>
+        {
+            Kind::Log(pod.split('_').nth(1))
+        }
+        [.., "sos_commands" | "sos_strings", "etcd"]
+            if name.contains("journalctl") || name.contains("log") =>
+        {
+            Kind::Log(None)
+        }
+        [.., "sos_commands" | "sos_strings", "logs"] => Kind::SystemLog,
+        _ if starts(&["syslog", "messages", "dmesg.log"]) => Kind::SystemLog,
+        _ if starts(&["crictl_logs", "podman_logs", "docker_logs"]) => Kind::Unknown,
+        [.., "log", "pods", _, _] => Kind::Unrelated,
+        _ if directories
+            .iter()
+            .any(|directory| OTHER_PROGRAMS.contains(directory)) =>
+        {
+            Kind::Unrelated
+        }
+        _ if starts(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => Kind::Log(None),
+        _ => Kind::Unknown,
+    }
+}
+
+pub(crate) fn platform(path: &str) -> Option<Platform> {
+    path.contains("service-logs/etcd.log")
+        .then_some(Platform::Talos)
+}
+
+/// Whether the start of a file has text that only an etcd server or etcdctl writes.
+pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
+    const MARKERS: &[&str] = &[
+        "etcdmain",
+        "etcdserver/",
+        "rafthttp",
+        "mvcc/",
+        "embed/",
+        "wal/wal.go",
+        "raft.node: ",
+        " at term ",
+        "| etcdserver: ",
+        "| mvcc: ",
+        "| embed: ",
+        "| wal: ",
+        " etcd[",
+        "go.etcd.io/bbolt",
+        "Starting k3s v",
+        "Starting rke2 v",
+    ];
+    // Without its zero bytes, UTF-16 has the same markers.
+    let narrowed: Vec<u8>;
+    let text = match start {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            narrowed = start.iter().copied().filter(|byte| *byte != 0).collect();
+            &narrowed
+        }
+        _ => start,
+    };
+    MARKERS
+        .iter()
+        .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
+        || may_be_output(text)
+}

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the input of `kubectl etcd-health logs`, and renders its report.
+
+mod collect;
+mod etcdctl;
+mod layouts;
+mod report;
+
+pub use collect::diagnose;
+pub use report::Report;

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The conclusion for the cluster, followed by a section for each member.
+
+use std::fmt::Write as _;
+
+use diagnosis::model::{Severity, Verdict as ClusterVerdict};
+use diagnosis::rules::grouped;
+use diagnosis::saved::{Conclusion, EtcdctlOutput, SavedState, conclude};
+use etcd_logs::{
+    Catalogue, LogDiagnosis, MemberLog, Note, Platform, Scan, Verdict, report_text, wrap,
+};
+use serde::Serialize;
+
+/// What `logs` prints.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    /// The worst member, with the verdict of the whole input. Its fields are at the top level of the
+    /// JSON, so that the shape is the same for one member and for several.
+    #[serde(flatten)]
+    overall: LogDiagnosis,
+    /// `None` for the log of a single member.
+    pub cluster: Option<Conclusion>,
+    pub members: Vec<MemberLog>,
+    /// The files of a bundle that could not be read, each with the reason.
+    pub unread: Vec<String>,
+}
+
+impl Report {
+    /// `members` is sorted worst first.
+    pub(crate) fn new(
+        catalogue: &Catalogue,
+        mut members: Vec<MemberLog>,
+        outputs: &[EtcdctlOutput],
+        unread: Vec<String>,
+        is_bundle: bool,
+    ) -> Self {
+        let cluster = conclude(&members, outputs);
+        for log in &mut members {
+            correct(log, &cluster);
+        }
+        let has_conclusion =
+            is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
+        let cluster = has_conclusion.then_some(cluster);
+        let worst = members
+            .iter()
+            .rev()
+            .map(|log| &log.diagnosis)
+            .max_by_key(|diagnosis| diagnosis.verdict);
+        let mut overall = worst.cloned().unwrap_or_else(|| LogDiagnosis {
+            verdict: Verdict::Sound,
+            notes: Vec::new(),
+            ..catalogue.diagnose(&Scan::default())
+        });
+        if let Some(cluster) = &cluster {
+            overall.verdict = overall.verdict.max(match cluster.verdict {
+                ClusterVerdict::Degraded | ClusterVerdict::QuorumLost => Verdict::Damaged,
+                _ if cluster
+                    .findings
+                    .iter()
+                    .any(|finding| finding.severity >= Severity::Warning) =>
+                {
+                    Verdict::Warning
+                }
+                _ if !unread.is_empty() || members.is_empty() && !cluster.shows_leader => {
+                    Verdict::Unknown
+                }
+                _ => Verdict::Sound,
+            });
+        }
+        Self {
+            overall,
+            cluster,
+            members,
+            unread,
+        }
+    }
+
+    pub fn exit_code(&self) -> u8 {
+        self.overall.verdict.exit_code()
+    }
+
+    pub fn text(&self) -> String {
+        let section = |log: &MemberLog| {
+            let files = log.files.join(", ");
+            match log.member.as_ref().filter(|_| self.cluster.is_some()) {
+                Some(member) => report_text(&log.diagnosis, &format!("{member} ({files})")),
+                None => report_text(&log.diagnosis, &files),
+            }
+        };
+        let cluster = self
+            .cluster
+            .iter()
+            .map(|cluster| conclusion_text(cluster, &self.unread));
+        Vec::from_iter(cluster.chain(self.members.iter().map(section))).join("\n---\n\n")
+    }
+}
+
+/// Corrects a member's section where the rest of the input contradicts its log.
+fn correct(log: &mut MemberLog, cluster: &Conclusion) {
+    if cluster.shows_leader {
+        log.diagnosis.assume_leader();
+    }
+    let member = cluster
+        .members
+        .iter()
+        .find(|member| member.is_writer_of(log));
+    if let Some(member) =
+        member.filter(|member| log.is_working && member.state != SavedState::Working)
+    {
+        log.diagnosis.verdict = log.diagnosis.verdict.max(Verdict::Unknown);
+        log.diagnosis.notes.push(Note {
+            text: format!(
+                "This log may be outdated: {} {}. Get a newer log from its node:",
+                member.name, member.detail
+            ),
+            command: match log.diagnosis.window.stats.platform {
+                Some(Platform::Talos) => "talosctl --nodes NODE logs etcd",
+                Some(Platform::Workload) => "kubectl logs POD",
+                _ => "kubectl etcd-health --ssh USER@NODE",
+            }
+            .to_owned(),
+        });
+    }
+}
+
+fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
+    let mut out = format!(
+        "cluster: {}\n{}\n",
+        cluster.verdict,
+        wrap(&cluster.summary, "  ")
+    );
+    if let Some(width) = cluster
+        .members
+        .iter()
+        .map(|member| member.name.chars().count())
+        .max()
+    {
+        out.push('\n');
+        for member in &cluster.members {
+            let id = member
+                .id
+                .map_or_else(|| "(ID unknown)".to_owned(), |id| id.to_string());
+            let role = if member.is_voter || member.id.is_none() {
+                ""
+            } else {
+                " (not a voting member)"
+            };
+            let _ = writeln!(
+                out,
+                "  {:width$}  {id:16}  {}{role}",
+                member.name, member.detail
+            );
+        }
+    }
+    for group in grouped(&cluster.findings) {
+        let finding = group.merged();
+        let _ = writeln!(
+            out,
+            "\n{} [{}] {}: {}",
+            finding.severity,
+            finding.id,
+            group.subject(),
+            finding.title
+        );
+        for evidence in &finding.evidence {
+            let _ = writeln!(out, "  {}: {}", evidence.source, evidence.text);
+        }
+        let _ = writeln!(out, "\n{}", wrap(&finding.remedy.text, "  "));
+    }
+    if !unread.is_empty() {
+        let _ = writeln!(
+            out,
+            "\nThese files could not be read, so a problem may be missing:\n  {}",
+            unread.join("\n  ")
+        );
+    }
+    if let Some(remedy) = &cluster.remedy {
+        let _ = writeln!(
+            out,
+            "\n{}\n    {}",
+            wrap(&remedy.text, ""),
+            remedy.commands.join("\n    ")
+        );
+    }
+    out
+}

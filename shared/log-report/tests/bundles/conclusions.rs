@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+/// A zap line with the time of the last line in the recording.
+fn last_line(level: &str, message: &str) -> String {
+    let last: serde_json::Value =
+        serde_json::from_str(TWO_LOST.log(1).lines().last().unwrap()).unwrap();
+    format!(
+        "{}\n",
+        serde_json::json!({"level": level, "ts": last["ts"], "msg": message})
+    )
+}
+
+fn with_line(mut files: Files, members: &[usize], line: &str) -> Report {
+    members
+        .iter()
+        .for_each(|member| files[member - 1].1.extend(line.bytes()));
+    as_files(&files).unwrap()
+}
+
+#[test]
+fn a_member_that_is_cut_off_does_not_mean_a_lost_quorum() {
+    let mut files = HEALTHY.logs("@.log");
+    files[0].1 = TWO_LOST.log(1).into();
+    let report = with_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    assert_eq!(
+        outcome(&report),
+        (Verdict::Degraded, vec![NoLeader, Working, Working])
+    );
+    assert!(!report.text().contains("recover") && !report.text().contains("has no leader"));
+}
+
+#[test]
+fn recovery_is_advised_only_if_a_majority_has_crashed() {
+    let crash = last_line("fatal", "walpb: crc mismatch");
+    let one = with_line(ONE_LOST.logs("@.log"), &[3], &crash);
+    assert_eq!(
+        outcome(&one),
+        (Verdict::Degraded, vec![Working, Working, Down])
+    );
+    assert!(
+        !serde_json::to_string(&one)
+            .unwrap()
+            .contains("replace recover")
+    );
+    let two = with_line(HEALTHY.logs("@.log"), &[2, 3], &crash);
+    assert_eq!(
+        outcome(&two),
+        (Verdict::QuorumLost, vec![Unknown, Down, Down])
+    );
+}
+
+#[test]
+fn the_log_of_a_killed_member_is_not_sound() {
+    let report = as_files(&ONE_LOST.logs("@.log")).unwrap();
+    assert!(
+        report.text().contains("m3.log): unknown"),
+        "{}",
+        report.text()
+    );
+}
+
+#[test]
+fn a_member_without_evidence_is_unknown() {
+    let report = as_files(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
+    assert_eq!(
+        outcome(&report),
+        (Verdict::Unknown, vec![Unknown, Working, Working])
+    );
+}
+
+#[test]
+fn the_leader_of_another_cluster_does_not_count() {
+    let mut files = TWO_LOST.logs("@.log");
+    files.push(file("other.log", "2040-01-01 00:00:00.000000 I | etcdserver: starting member 5e1f in cluster 7a2c\n2040-01-01 00:00:01.000000 I | embed: ready to serve client requests\n"));
+    assert_eq!(outcome(&as_files(&files).unwrap()).0, Verdict::QuorumLost);
+}
+
+#[test]
+fn a_status_that_contradicts_the_log_is_neither_healthy_nor_a_lost_quorum() {
+    let report = as_file(TWO_LOST.log(1) + &HEALTHY.output("endpoint-status.table")).unwrap();
+    assert_eq!(
+        (outcome(&report).0, report.exit_code()),
+        (Verdict::Unknown, 4)
+    );
+    assert!(!report.text().contains("recover"));
+}

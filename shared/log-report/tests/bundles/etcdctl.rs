@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+#[test]
+fn every_output_format_gives_the_same_conclusion() {
+    for stage in [HEALTHY, ONE_LOST, TWO_LOST] {
+        for format in ["simple", "table", "json"] {
+            let outputs = ["endpoint-status", "member-list", "endpoint-health"]
+                .map(|command| stage.output(&format!("{command}.{format}")));
+            stage.check(&as_file(outputs[0].clone()).unwrap());
+            stage.check(&as_file(outputs.join("$ etcdctl COMMAND\n")).unwrap());
+        }
+    }
+    let status: serde_json::Value =
+        serde_json::from_str(&HEALTHY.output("endpoint-status.json")).unwrap();
+    HEALTHY.check(&as_file(format!("{status:#}")).unwrap());
+}
+
+#[test]
+fn a_member_list_alone_does_not_show_health() {
+    let report = as_file(HEALTHY.output("member-list.table")).unwrap();
+    assert_eq!(
+        (outcome(&report).0, report.exit_code()),
+        (Verdict::Unknown, 1)
+    );
+}
+
+#[test]
+fn an_etcdctl_that_reaches_nothing_does_not_override_the_logs() {
+    let mut files = HEALTHY.logs("@.log");
+    files.push(file(
+        "etcd/endpointhealth",
+        TWO_LOST.output("endpoint-health.simple"),
+    ));
+    HEALTHY.check(&as_directory(&files).unwrap());
+}
+
+#[test]
+fn the_rules_of_a_live_check_apply() {
+    let leader = "https://a:2379, a1, 3.6.5, 3.6.0, 20 MB, 19 MB, 5%, 2.1 GB, true, false, 7, 90000, 90000, , , false\n";
+    for (more, id) in [
+        ("memberID:161 alarm:NOSPACE", "alarm-nospace"),
+        (
+            r#"{"alarms":[{"memberID":161,"alarm":2}]}"#,
+            "alarm-corrupt",
+        ),
+        (
+            "https://a:2379 is unhealthy: failed to commit proposal: Active Alarm(s): NOSPACE ",
+            "alarm-nospace",
+        ),
+        (
+            "| https://b:2379 | b2 | 3.6.5 | 20 MB | false | false | 7 | 90000 | 90000 | memberID:178 |\n| | | | | | | | | | alarm:NOSPACE |",
+            "alarm-nospace",
+        ),
+        (
+            "https://b:2379, b2, 3.6.5, 20 MB, false, false, 7, 100, 100, ",
+            "raft-lag",
+        ),
+        (
+            "https://b:2379, b2, 3.6.5, 20 MB, true, false, 7, 90000, 90000, ",
+            "leaders-differ",
+        ),
+        (
+            "https://b:2379, b2, 3.6.5, 2.0 GB, false, false, 7, 90000, 90000, ",
+            "db-near-quota",
+        ),
+    ] {
+        let report = as_file(format!("{leader}{more}\n")).unwrap();
+        assert!(
+            report.exit_code() >= 3 && report.text().contains(&format!("[{id}]")),
+            "{}",
+            report.text()
+        );
+    }
+}

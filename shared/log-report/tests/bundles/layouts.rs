@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::*;
+
+/// The crash of an application's own etcd, which must not be read.
+const OTHER: &str = "2020-01-01 00:00:00.000000 C | etcdmain: walpb: crc mismatch\n";
+
+fn bundles(stage: &Stage) -> Vec<Files> {
+    let with = |log: &str, other: &str, outputs: &[(&str, &str)]| {
+        let outputs = outputs
+            .iter()
+            .map(|(path, name)| file(path, stage.output(name)));
+        stage
+            .logs(log)
+            .into_iter()
+            .chain([file(other, OTHER)])
+            .chain(outputs)
+            .collect()
+    };
+    vec![
+        with("@.txt", "pod.yaml", &[]),
+        with(
+            "m1/rke2/podlogs/kube-system-etcd-@",
+            "m1/rke2/podlogs/cattle-system-rancher-0",
+            &[
+                ("m1/etcd/memberlist", "member-list.simple"),
+                ("m1/etcd/endpointstatus", "endpoint-status.table"),
+            ],
+        ),
+        with(
+            "@/rke2/podlogs/kube-system_etcd-@_0a1b/etcd/0.log",
+            "m1/rke2/podlogs/shop_etcd-0_0a1b/etcd/0.log",
+            &[],
+        ),
+        with(
+            "@/rke/containerlogs/etcd",
+            "m1/rancher/containerlogs/server-1",
+            &[],
+        ),
+        with("@/journald/k3s", "m1/systemlogs/syslog", &[]),
+        with(
+            "image/namespaces/openshift-etcd/pods/etcd-@/etcd/etcd/logs/current.log",
+            "image/namespaces/openshift-etcd/pods/etcd-m1/etcd-metrics/etcd-metrics/logs/current.log",
+            &[
+                ("image/etcd_info/member_list.json", "member-list.json"),
+                (
+                    "image/etcd_info/endpoint_health.json",
+                    "endpoint-health.json",
+                ),
+            ],
+        ),
+        with(
+            "@/service-logs/etcd.log",
+            "m1/kubernetes-logs/kube-system/cilium-etcd.log",
+            &[],
+        ),
+        with(
+            "sos-@/sos_commands/etcd/journalctl_--no-pager_--unit_etcd",
+            "sos-m1/sos_logs/sos.log",
+            &[(
+                "sos-m1/sos_commands/etcd/etcdctl_member_list",
+                "member-list.simple",
+            )],
+        ),
+        with(
+            "sos-@/sos_commands/logs/journalctl_--no-pager",
+            "sos-m1/sos_logs/sos.log",
+            &[],
+        ),
+    ]
+}
+
+#[test]
+fn every_layout_and_archive_format_gives_the_same_conclusion() {
+    for stage in [HEALTHY, ONE_LOST, TWO_LOST] {
+        stage.check(&as_files(&stage.logs("@.log")).unwrap());
+        for files in bundles(&stage) {
+            for report in [
+                as_directory(&files),
+                as_file(gzip(&tar(&files))),
+                as_file(zip(&files)),
+            ] {
+                let report = report.unwrap();
+                stage.check(&report);
+                assert_eq!(report.members.len(), 3, "{}", report.text());
+            }
+        }
+    }
+    TWO_LOST.check(&as_file(include_bytes!("../data/two-lost.tar.xz")).unwrap());
+}
+
+#[test]
+fn the_bundles_of_several_nodes_are_read_together() {
+    let node = |log: (String, Vec<u8>)| {
+        file(
+            &format!("{}.tar.gz", log.0),
+            gzip(&tar(&vec![file("etcd.log.1.gz", gzip(&log.1))])),
+        )
+    };
+    let nodes = ONE_LOST.logs("@").into_iter().map(node).collect();
+    for report in [
+        as_files(&nodes),
+        as_directory(&nodes),
+        as_file(tar(&nodes)),
+        as_file(zip(&nodes)),
+    ] {
+        ONE_LOST.check(&report.unwrap());
+    }
+}
+
+#[test]
+fn the_crash_of_a_previous_container_is_history() {
+    let mut files = HEALTHY.logs("podlogs/kube-system-etcd-@");
+    files.push(file("podlogs/kube-system-etcd-m1-previous", OTHER));
+    HEALTHY.check(&as_directory(&files).unwrap());
+}
+
+#[test]
+fn a_bundle_without_etcd_logs_is_an_error_that_says_where_we_looked() {
+    let error = as_file(tar(&vec![file("systeminfo/hostname", "worker-1")])).unwrap_err();
+    assert!(error.message().starts_with("found no etcd logs in"));
+    assert!(error.hints()[0].contains("service-logs/etcd.log"));
+}
