@@ -89,6 +89,7 @@ signatures:
       Read etcd's own log on this node, and look for a leftover process with `pgrep -a etcd`. If
       there is one and the other servers have quorum without it, run `rke2-killall.sh` or
       `k3s-killall.sh`, which stops every container on this node, and start the server again.
+      We have not run this command.
     over_when: [datastore]
     references:
       - "rancher/rke2#11056"
@@ -350,7 +351,7 @@ signatures:
       takes only a moment in a normal start.
     remedy: >-
       Check that the node has an address in `cluster.etcd.advertisedSubnets` of its machine
-      configuration.
+      configuration. We have not run this command.
     command: "talosctl --nodes NODE get addresses"
     echo: true
     over_when: [ready, configured]
