@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds `program/` without the standard library, for every Linux architecture whose `core` is
-//! installed, and hands the files to the crate, which embeds them.
+//! Builds `program/` for every installed Linux target, so that this crate can embed the binaries.
 #![allow(clippy::print_stdout)]
 
 use std::env;
@@ -11,8 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The architectures that etcd runs on, and the target triples that serve (the first installed
-/// one is taken: without libc all triples of an architecture give the same program).
+/// The supported architectures and their target triples. The first installed triple is used,
+/// because they all produce the same binary without libc.
 pub const TARGETS: [(&str, &[&str]); 2] = [
     (
         "x86_64",
@@ -68,7 +67,6 @@ pub fn watch_installed_targets() {
     }
 }
 
-/// Whether the standard library for a target is there.
 pub fn is_installed(triple: &str) -> bool {
     library_directory(triple).is_some_and(|path| path.is_dir())
 }
@@ -89,8 +87,8 @@ pub fn cargo() -> Command {
     Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
-/// Builds with the linker that comes with the compiler, which needs no C compiler for the
-/// target; where a distribution's compiler has none, with `cc`.
+/// Builds the helper with rust-lld, which needs no C compiler for the target. Falls back to `cc`
+/// for a distribution's rustc that lacks it.
 pub fn build(
     cargo: impl Fn() -> Command,
     manifest: &Path,

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! By which name a program was called, hence by which name it calls itself: `kubectl etcd-health`
-//! where kubectl ran it, `kubectl-etcd_health` where a person did.
+//! Chooses the name that a plugin uses in its output: `kubectl etcd-health` if kubectl ran it, or
+//! `kubectl-etcd_health` if the user did.
 //!
-//! kubectl replaces itself by the plugin and gives it the full path of the file that it found on
-//! PATH as `argv[0]` (kubernetes/kubectl, pkg/cmd/plugin.go), links followed or not; a shell and
-//! `sudo` give the word as it was typed. So what is called by the very path that a search of PATH
-//! finds was called by kubectl, or could have been.
+//! kubectl passes the full path that it found on PATH as `argv[0]` (kubernetes/kubectl,
+//! pkg/cmd/plugin.go). A shell and `sudo` pass the word that was typed. If `argv[0]` equals the
+//! result of a PATH search, kubectl therefore ran the plugin or could have.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -15,16 +14,15 @@ use std::sync::OnceLock;
 
 use clap::Command;
 
-/// The names of one program.
 #[derive(Clone, Copy, Debug)]
 pub struct Names {
-    /// As a plugin: `kubectl etcd-health`.
+    /// The kubectl command, such as `kubectl etcd-health`.
     pub plugin: &'static str,
-    /// Its own file: `kubectl-etcd_health`.
+    /// The binary's name, such as `kubectl-etcd_health`.
     pub file: &'static str,
 }
 
-/// The kubectl plugins of this project, which speak of each other.
+/// Both plugins, because each mentions the other in its output.
 pub const PLUGINS: [Names; 2] = [
     Names {
         plugin: "kubectl etcd-health",
@@ -36,15 +34,15 @@ pub const PLUGINS: [Names; 2] = [
     },
 ];
 
-/// Whether this process was called directly; unset: as a plugin.
+/// Whether this process was run without kubectl. Unset counts as false.
 static DIRECT: OnceLock<bool> = OnceLock::new();
 
 impl Names {
-    /// The name that this process was called by; what it says from here on uses it.
+    /// Returns the name that this process was invoked by, and records it for all later output.
     pub fn remember(&self, argv0: Option<&OsStr>) -> &'static str {
         let found = which::which(self.file).ok();
         let direct = !is_plugin_call(argv0.unwrap_or_default(), found);
-        // A second call in one process (a test) keeps the first answer.
+        // Only tests call this twice. The first result is kept.
         if *DIRECT.get_or_init(|| direct) {
             self.file
         } else {
@@ -53,13 +51,13 @@ impl Names {
     }
 }
 
-/// Whether kubectl called: by the full path of the file that PATH leads to.
+/// Returns whether `argv0` is the absolute path found on PATH, which is what kubectl passes.
 fn is_plugin_call(argv0: &OsStr, found: Option<PathBuf>) -> bool {
     let called = Path::new(argv0);
     called.is_absolute() && found.is_some_and(|found| is_same(&found, called))
 }
 
-/// On Windows the ending that PATHEXT adds is written large here and small by kubectl.
+/// Ignores case on Windows, where `which` appends `.EXE` and kubectl appends `.exe`.
 fn is_same(found: &Path, called: &Path) -> bool {
     if cfg!(windows) {
         found.as_os_str().eq_ignore_ascii_case(called)
@@ -68,8 +66,8 @@ fn is_same(found: &Path, called: &Path) -> bool {
     }
 }
 
-/// A text for people, with the plugins called as this process was: directly, they are named by
-/// their files, because a machine without kubectl has nothing else.
+/// Replaces the plugins' commands with their binary names if this process was run directly, because
+/// the machine may have no kubectl.
 pub fn in_own_words(text: &str) -> Cow<'_, str> {
     if DIRECT.get() == Some(&true) {
         by_file(text)
@@ -78,12 +76,12 @@ pub fn in_own_words(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// The examples below every command's help, with the plugins called as this process was.
+/// Applies [`in_own_words`] to the examples in every command's help.
 pub fn examples_in_own_words(command: Command) -> Command {
     examples_as(command, &|text| in_own_words(text).into_owned())
 }
 
-/// The same, told otherwise.
+/// Rewrites the examples in every command's help.
 pub fn examples_as(command: Command, tell: &dyn Fn(&str) -> String) -> Command {
     let examples = command.get_after_help().map(ToString::to_string);
     let command = match examples {
@@ -93,7 +91,7 @@ pub fn examples_as(command: Command, tell: &dyn Fn(&str) -> String) -> Command {
     command.mut_subcommands(|subcommand| examples_as(subcommand, tell))
 }
 
-/// The text with every plugin's name replaced by its file's.
+/// Replaces each plugin's kubectl command with its binary name.
 pub fn by_file(text: &str) -> Cow<'_, str> {
     PLUGINS.iter().fold(Cow::Borrowed(text), |text, names| {
         if text.contains(names.plugin) {

@@ -7,17 +7,17 @@ use base::error::ShownError;
 
 use crate::output::Printer;
 
-/// "Could not tell" or "failed" in every program of ours.
+/// The exit code that means "unknown" or "failed" in all our binaries.
 const EXIT_CODE: i32 = 1;
 
-/// Makes a panic on any thread end the program as every other failure does: one sentence, a hint and
-/// exit code 1, where Rust would print a trace and abort. For the first line of a `main`.
+/// Reports a panic on any thread as an ordinary error with exit code 1, instead of a trace and an
+/// abort. Call it first in `main`.
 #[expect(clippy::exit, reason = "after a panic there is nothing to return to")]
 pub fn report_panics() {
     std::panic::set_hook(Box::new(|info| {
         let printer = Printer::new(false, false);
         if std::io::stderr().is_terminal() {
-            // A progress line may stand there.
+            // Clear any progress line.
             printer.prompt("\r\x1b[2K");
         }
         printer.error(&fault(info.location()));
@@ -25,7 +25,7 @@ pub fn report_panics() {
     }));
 }
 
-/// The place alone: a panic's own text may hold anything, a password included.
+/// Reports only the location, because a panic message could contain a password.
 fn fault(location: Option<&Location<'_>>) -> ShownError {
     let place = location.map_or_else(
         || "unknown location".to_owned(),
@@ -38,7 +38,7 @@ fn fault(location: Option<&Location<'_>>) -> ShownError {
     .hinted("this is a bug; please report this message and the command that you ran")
 }
 
-/// A file of a dependency without the folders of the machine that built the program.
+/// Strips the build machine's registry directory from a dependency's source path.
 fn source(file: &str) -> &str {
     let Some((_, registry)) = file.split_once("/registry/src/") else {
         return file;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The Docker Engine client, and the conversion of inspect data to a run command.
+//! Converts inspect data to a run command, and re-creates containers.
 
 pub mod docker;
 pub mod inspect;

@@ -2,17 +2,15 @@
 
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
-/// A node's processor, as the helper has to be built for it.
+/// A node's processor architecture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Architecture {
-    /// amd64.
     X86_64,
-    /// arm64.
     Aarch64,
 }
 
 impl Architecture {
-    /// From what an engine (`x86_64`), an image (`amd64`) or a Node object calls it.
+    /// Parses the name that an engine (`x86_64`), an image (`amd64`) or a Node object uses.
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "x86_64" | "amd64" => Some(Self::X86_64),
@@ -29,7 +27,7 @@ impl Architecture {
     }
 }
 
-/// The program for an architecture, where one was built in.
+/// Returns the embedded helper for an architecture, if this build has one.
 pub fn binary(architecture: Architecture) -> Option<&'static [u8]> {
     EMBEDDED
         .iter()
@@ -61,7 +59,7 @@ mod tests {
         let here = Architecture::from_name(std::env::consts::ARCH).unwrap();
         let bytes = binary(here).unwrap();
         assert_eq!(&bytes[..4], b"\x7fELF");
-        // A ConfigMap carries at most 1 MiB, in base64 when binary: 800 kB is the promise.
+        // A ConfigMap holds at most 1 MiB, and binary data is sent as base64.
         assert!(bytes.len() < 800_000, "{} bytes", bytes.len());
     }
 

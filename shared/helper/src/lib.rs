@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The helper program that works on an etcd node's files (`program/`), embedded, and the reader
-//! of the lines that it prints. Running it is left to the caller.
+//! Embeds the helper binary from `program/`, and parses its output. The caller runs it on a node.
 
 mod embedded;
 #[path = "../program/src/frames.rs"]

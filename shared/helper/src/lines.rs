@@ -4,28 +4,21 @@ use std::io::{self, ErrorKind};
 
 use serde::Deserialize;
 
-/// What a path is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// Nothing is there.
     Absent,
-    /// A regular file.
     File,
-    /// A folder.
     Folder,
-    /// A symbolic link.
     Symlink,
     /// A device, socket or pipe.
     Other,
 }
 
-/// The facts of one path (`stat`, and each entry of `tree`).
+/// A path's metadata, from `stat` or `tree`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Stat {
-    /// Path, as it was asked for.
     pub path: String,
-    /// What it is.
     pub kind: Kind,
     /// Apparent size in bytes.
     #[serde(default)]
@@ -36,19 +29,16 @@ pub struct Stat {
     /// Permission bits.
     #[serde(default)]
     pub mode: u32,
-    /// Owner.
     #[serde(default)]
     pub uid: u32,
-    /// Group.
     #[serde(default)]
     pub gid: u32,
     /// Device number of its file system.
     #[serde(default)]
     pub device: u64,
-    /// Inode number.
     #[serde(default)]
     pub inode: u64,
-    /// How many names it has on its file system.
+    /// The number of hard links.
     #[serde(default)]
     pub links: u64,
     /// Whether it cannot be removed (`chattr +i`, `+a`).
@@ -57,29 +47,26 @@ pub struct Stat {
     /// Modification time, in seconds since 1970.
     #[serde(default)]
     pub modified_seconds: i64,
-    /// Whether a mount begins here; `None` where the kernel (before 5.8) cannot tell.
+    /// Whether the path is a mount point, or `None` before Linux 5.8.
     #[serde(default)]
     pub mount_point: Option<bool>,
 }
 
-/// One line of the helper.
+/// One line of the helper's output. Most variants report the success of the command of the same
+/// name, which `program/src/commands` documents.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(tag = "did", rename_all = "lowercase")]
 pub enum Outcome {
-    /// Its protocol and architecture.
     Version {
-        /// Version of the lines.
+        /// The version of the output format.
         protocol: u64,
-        /// Architecture that it was built for.
         architecture: String,
     },
-    /// Facts of a path.
     Stat(Stat),
     /// An entry of a tree.
     Entry(Stat),
     /// The totals of a tree.
     Tree {
-        /// The root.
         path: String,
         /// Number of entries below it.
         entries: u64,
@@ -90,156 +77,119 @@ pub enum Outcome {
         /// Entries on other file systems, not entered.
         other_file_systems: u64,
     },
-    /// Room on a file system.
+    /// The free space on a file system.
     Space {
-        /// The folder asked about.
         path: String,
         /// Bytes free for users other than root.
         free_bytes: u64,
-        /// Size in bytes.
         total_bytes: u64,
-        /// Free inodes; 0 also where the file system does not count them.
+        /// Zero can also mean that the file system does not count inodes.
         free_inodes: u64,
-        /// Whether it is in memory (tmpfs, ramfs): a restart of the machine empties it.
+        /// Whether this is tmpfs or ramfs, which a reboot empties.
         #[serde(default)]
         in_memory: bool,
-        /// Whether it is mounted read-only.
         read_only: bool,
     },
-    /// Creating, renaming and unlinking works in this folder.
+    /// Files can be created, renamed and unlinked in this directory.
     Probe {
-        /// The folder.
         path: String,
-        /// Whether there is no room for what a file holds.
+        /// Whether writing failed for lack of space.
         #[serde(default)]
         full: bool,
     },
-    /// The lock was free (and is held where holding was asked for).
+    /// The lock was free. The helper now holds it, unless `--test` was given.
     Lock {
-        /// The file.
         path: String,
     },
-    /// Processes that hold a lock for the tool were looked for.
+    /// The number of helper processes that held a lock.
     Holders {
-        /// How many there were.
         found: u64,
     },
-    /// Renamed.
     Rename {
-        /// Old path.
         from: String,
-        /// New path.
         to: String,
     },
-    /// Written.
     Write {
-        /// The file.
         path: String,
-        /// Its size in bytes.
         bytes: u64,
     },
-    /// A part of a file was copied.
     #[serde(rename = "copy-part")]
     CopyPart {
-        /// Source.
         from: String,
-        /// Target.
         to: String,
     },
-    /// A file or folder has owner, mode, times and attributes of another.
+    /// The owner, mode, times and attributes of `from` were copied to `to`.
     Like {
-        /// The model.
         from: String,
-        /// Who has them.
         to: String,
     },
-    /// A part of two files is the same on their disks, and so are their sizes.
+    /// Two files have the same size, and the same bytes in the compared range.
     Same {
-        /// The one.
         from: String,
-        /// The other.
         to: String,
     },
-    /// Something set aside is gone: its copy is there.
+    /// A path that was set aside has been removed, because its copy exists.
     #[serde(rename = "remove-copied")]
     RemoveCopied {
-        /// The path.
         path: String,
     },
-    /// A folder is there.
     Mkdir {
-        /// The folder.
         path: String,
-        /// Whether it was made now.
+        /// False if the directory already existed.
         made: bool,
     },
-    /// A file of ours is gone.
+    /// A `.kubectl-etcd-*` file no longer exists.
     Release {
-        /// The file.
         path: String,
-        /// Whether it was there.
         was_there: bool,
     },
-    /// A folder that was set aside is gone for good.
+    /// Data that was set aside has been permanently removed.
     #[serde(rename = "remove-aside")]
     RemoveAside {
-        /// The folder.
         path: String,
     },
-    /// A piece of a file.
+    /// A chunk of the content that `read` or `head` prints.
     Part {
-        /// The file.
         path: String,
-        /// Bytes in hex.
         hex: String,
     },
-    /// A file was read whole.
+    /// Follows the last chunk of a whole file.
     Read {
-        /// The file.
         path: String,
-        /// Its size in bytes.
         bytes: u64,
-        /// Whether it is not there.
         #[serde(default)]
         absent: bool,
     },
-    /// The beginning of a folder's first file was read.
+    /// Follows the last chunk of the start of a directory's first file.
     Head {
-        /// The folder.
         path: String,
-        /// Bytes shown.
         bytes: u64,
-        /// Whether there is no such file.
         #[serde(default)]
         absent: bool,
     },
-    /// It runs and waits to be killed.
+    /// The helper is running and waits to be killed.
     Wait {},
-    /// The connection stands (said on stderr).
+    /// The connection is established. This line is printed on stderr.
     Connect {
-        /// The address.
         path: String,
     },
-    /// A command failed.
     #[serde(skip)]
     Failed {
-        /// The command.
         command: String,
         /// The path at fault.
         path: String,
-        /// Which system call or part of the work.
+        /// The system call or step that failed.
         tried: String,
         /// The kernel's error number on the node.
         errno: i32,
-        /// For `lock`: somebody else holds it.
+        /// Whether `lock` failed because another process holds the lock.
         held_by_another: bool,
     },
-    /// The command line was not understood: the helper is of another version.
+    /// The helper rejected the command line, so it is from another version.
     #[serde(skip)]
     Usage,
 }
 
-/// A line is not the helper's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the helper binary printed an unexpected line: {0:?}")]
 pub struct NotALine(pub String);
@@ -250,7 +200,7 @@ struct Envelope {
     ok: Option<bool>,
     #[serde(default)]
     path: Option<String>,
-    /// Where a command has two paths: the one at fault.
+    /// The path at fault, for a command that has two.
     #[serde(default)]
     fault: Option<String>,
     #[serde(default)]
@@ -263,10 +213,7 @@ struct Envelope {
     held_by_another: bool,
 }
 
-/// Reads what the helper printed.
-///
-/// # Errors
-/// A line that is not the helper's.
+/// Parses the helper's output, and fails on any line that is not in its format.
 pub fn parse(text: &str) -> Result<Vec<Outcome>, NotALine> {
     text.lines()
         .map(str::trim)
@@ -297,10 +244,8 @@ fn one(line: &str) -> Result<Outcome, NotALine> {
     serde_json::from_str(line).map_err(|_| bad())
 }
 
-/// The content of the file `path` from the `part` lines of a `read`, or what `head` showed of the
-/// folder `path`.
-///
-/// `None` where it was not read whole, or is not there.
+/// Joins the chunks that `read` or `head` printed for `path`. Returns `None` if the file is absent
+/// or the output is incomplete.
 pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     for outcome in outcomes {

@@ -4,18 +4,15 @@ use std::path::PathBuf;
 
 use crate::embedded::{Architecture, binary};
 
-/// Where the helper program comes from.
+/// Selects the helper binary.
 #[derive(Clone, Debug, Default)]
 pub struct HelperSource {
-    /// `--helper-binary`; else the embedded one for the node's architecture.
+    /// `--helper-binary`, which overrides the embedded helper.
     pub file: Option<PathBuf>,
 }
 
 impl HelperSource {
-    /// The program for an architecture as an engine, an image or a Node object names it.
-    ///
-    /// # Errors
-    /// One sentence: none is embedded, or the file cannot be read.
+    /// Returns the helper for an architecture name that [`Architecture::from_name`] accepts.
     pub fn program(&self, architecture: &str) -> Result<Vec<u8>, String> {
         if let Some(file) = &self.file {
             return std::fs::read(file)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The same source gives the same bytes, wherever it lies. For the programs of a release, which take
-//! minutes, `cargo xtask dist --twice` and the workflow `reproducible.yml` show it.
+//! Checks that the helper's build does not depend on its directory. `cargo xtask dist --twice` and
+//! `reproducible.yml` check the plugins, whose builds take minutes.
 
 #![allow(clippy::unwrap_used)]
 
@@ -10,7 +10,7 @@ use std::path::Path;
 
 use node_helper::{Architecture, binary};
 
-// Its `main` is for cargo to call.
+// Only cargo calls the build script's `main`.
 #[allow(dead_code)]
 #[path = "../build.rs"]
 mod build;

@@ -8,24 +8,19 @@ use serde_json::Value;
 use super::names;
 use node::CONTAINER_LABEL;
 
-/// How often it is looked again whether anything came meanwhile: a call that was cut off may still
-/// be carried out by the engine.
+/// Removal is repeated, because the engine may still complete an interrupted create call.
 const PASSES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// How much was removed.
+/// The numbers of removed resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Removed {
-    /// Containers.
     pub containers: usize,
-    /// Networks.
     pub networks: usize,
-    /// Volumes.
     pub volumes: usize,
 }
 
 impl Removed {
-    /// All together.
     pub fn count(self) -> usize {
         self.containers + self.networks + self.volumes
     }
@@ -47,10 +42,7 @@ impl std::fmt::Display for Removed {
     }
 }
 
-/// Keeps the members of a rehearsal from coming back when the engine starts again.
-///
-/// # Errors
-/// The engine does not do it.
+/// Disables the members' restart policies, so that an engine restart does not start them.
 pub async fn stay_down(engine: &Engine, id: &str) -> Result<(), EngineError> {
     let all = ListFilter {
         all: true,
@@ -63,10 +55,7 @@ pub async fn stay_down(engine: &Engine, id: &str) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Removes everything of one rehearsal from the engine, and nothing else.
-///
-/// # Errors
-/// Something could not be removed.
+/// Removes the containers, networks and volumes of one rehearsal.
 pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     let mut last = None;
@@ -84,7 +73,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
                 removed.networks += more.networks;
                 removed.volumes += more.volumes;
             }
-            // Such as a volume that a container just begins to use.
+            // For example, a new container has just mounted a volume.
             Err(error) => {
                 empty = 0;
                 last = Some(error);
@@ -122,7 +111,7 @@ async fn pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     Ok(removed)
 }
 
-/// Ids of the members' containers, of those that the replacement set aside, and of its helpers.
+/// Returns the IDs of the members' containers, including those set aside, and of the helpers.
 async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
     let all = ListFilter {
         all: true,
@@ -135,8 +124,8 @@ async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineErro
         .collect())
 }
 
-/// Whether an entry of `GET /containers/json` is one of the rehearsal: by its label, or a helper by
-/// the id of its replacement's run, in which the member's name is.
+/// Returns whether a listed container belongs to the rehearsal. A helper lacks the rehearsal's
+/// label, but its run id contains the member's name.
 pub fn is_of(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)
@@ -145,7 +134,7 @@ pub fn is_of(entry: &Value, id: &str) -> bool {
             .is_some_and(|run| run.contains(&format!("-{}", names::prefix(id))))
 }
 
-/// What a person types to do the same.
+/// Returns the docker commands that remove a rehearsal manually.
 pub fn remove_by_hand(engine: &Engine, id: &str) -> Vec<String> {
     let docker = format!("docker -H {}", engine.host());
     let filter = format!("--filter label={}", names::label(id));

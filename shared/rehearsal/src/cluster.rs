@@ -14,26 +14,23 @@ use super::error::RehearsalError;
 use super::{names, request};
 use engine::Cluster;
 
-/// How long the members may take to form a cluster; a large restored one reads its database first.
+/// How long the members may take to form a cluster, including reading a large restored database.
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Ports of 127.0.0.1 that nothing listens on now.
+/// Returns unused ports on 127.0.0.1.
 pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<_, _>>()?;
-    // All are held until the last is known: no two are the same.
+    // The listeners are all still open, so the ports are distinct.
     listeners
         .iter()
         .map(|listener| listener.local_addr().map(|address| address.port()))
         .collect()
 }
 
-/// How the members are reached.
-///
-/// # Errors
-/// Never in practice: there is nothing to merge.
+/// Returns the access settings for the rehearsal's members.
 pub fn settings(
     id: &str,
     engine: DockerHostArg,
@@ -64,7 +61,6 @@ pub fn settings(
     })
 }
 
-/// Makes the network and the members' volumes.
 pub(crate) async fn make_room(
     engine: &Engine,
     id: &str,
@@ -80,7 +76,7 @@ pub(crate) async fn make_room(
     Ok(())
 }
 
-/// Makes and starts the members.
+/// Creates and starts the members' containers.
 pub async fn start(
     engine: &Engine,
     id: &str,
@@ -124,7 +120,7 @@ pub async fn wait_healthy(
                     member.linearizable_read.value().is_some() && member.status.value().is_some()
                 })
                 .count(),
-            // Nobody answers yet.
+            // No member responds yet.
             Err(_) => 0,
         };
         if healthy == members {

@@ -5,23 +5,21 @@ use diagnosis::model::{EtcdConfig, Observation, Version};
 
 use engine::target;
 
-/// Members of a cluster that nothing else is said of.
 const USUAL_MEMBERS: usize = 3;
 
-/// What the disposable cluster is to be like.
+/// Describes the disposable cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
-    /// How many members.
     pub members: usize,
-    /// Which of them is replaced, from 0.
+    /// The zero-based index of the member to replace.
     pub target: usize,
-    /// The real member that it stands for.
+    /// The name of the real member that the target represents.
     pub stands_for: Option<String>,
     /// The real cluster's etcd version.
     pub version: Option<Version>,
     /// The image that the real member runs.
     pub image: Option<String>,
-    /// etcd's flags of the real member that say how it works, and not who or where it is.
+    /// The real member's values of the flags in [`LIKE`].
     pub flags: Vec<(String, String)>,
 }
 
@@ -38,8 +36,8 @@ impl Default for ClusterSpec {
     }
 }
 
-/// The flags that come along: timing, sizes, compaction, checks, logs. Names, addresses, files and
-/// certificates are the disposable cluster's own.
+/// The flags for timing, sizes, compaction, checks and logging. Names, addresses, paths and
+/// certificates are not copied from the real cluster.
 const LIKE: &[&str] = &[
     "heartbeat-interval",
     "election-timeout",
@@ -80,10 +78,7 @@ const LIKE: &[&str] = &[
 ];
 
 impl ClusterSpec {
-    /// Like the cluster that was observed; `name` is the member that is to be replaced there.
-    ///
-    /// # Errors
-    /// `name` means no member.
+    /// Models the cluster on an observed one. Fails if `name`, the member to replace, is unknown.
     pub fn of(observation: &Observation, name: Option<&str>) -> Result<Self, ShownError> {
         let voters: Vec<_> = observation
             .members

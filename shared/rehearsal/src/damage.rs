@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The incident's damage: two places of the database's "key" bucket refer to one page, and one page
-//! is referred to by nobody. etcd panics on it at every start ("multiple references").
+//! Corrupts a database so that the "key" bucket references one page twice and loses another. etcd
+//! then panics with "multiple references" at every start.
 //!
-//! bbolt's format: etcd-io/bbolt `internal/common` (page.go, meta.go, bucket.go).
+//! The format is defined in etcd-io/bbolt, `internal/common` (page.go, meta.go, bucket.go).
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -14,16 +14,13 @@ const ELEMENT: u64 = 16;
 const META_MAGIC: u32 = 0xED0C_DAED;
 const IS_BRANCH: u16 = 1;
 const IS_LEAF: u16 = 2;
-/// Where the page ids stand in a branch element: after `pos` and `ksize`.
+/// The offset of the page id in a branch element, after `pos` and `ksize`.
 const ID_IN_ELEMENT: u64 = 8;
-/// A page cannot be larger (bbolt: 64 KiB pages are the largest in use).
+/// The largest page size that bbolt uses in practice.
 const LARGEST_PAGE: u32 = 1 << 16;
 
-/// Lets the second place in the root of the bucket "key" refer to the same page as the first.
-/// `offset` is where the database begins in the file.
-///
-/// # Errors
-/// It cannot be read or written, or it is none in which this can be done.
+/// Points the second element of the "key" bucket's root at the first element's page. The database
+/// starts at `offset` in the file.
 pub(crate) fn refer_twice(path: &Path, offset: u64) -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
@@ -51,7 +48,7 @@ struct Database {
 }
 
 impl Database {
-    /// By the newer of the two metas.
+    /// Opens the database at the newer of its two meta pages.
     fn open(file: File, offset: u64) -> io::Result<Self> {
         let mut database = Self {
             file,
@@ -93,7 +90,7 @@ impl Database {
             }
             let mut found = vec![0; name.len()];
             self.read(&mut found, key)?;
-            // A bucket inside its parent's page has no page of its own.
+            // An inline bucket has the root page 0.
             let root = self.u64_at(key + u64::from(length))?;
             if found == name && root != 0 {
                 return Ok(root);
@@ -106,7 +103,7 @@ impl Database {
         page.saturating_mul(self.page_size)
     }
 
-    /// Flags and number of elements.
+    /// Returns a page's flags and its number of elements.
     fn page_head(&self, page: u64) -> io::Result<(u16, u16)> {
         let at = self.page_at(page);
         let number = |at| self.array(at).map(u16::from_le_bytes);

@@ -9,48 +9,41 @@ use cli::system::{make_private_folder, private_file};
 use super::error::RehearsalError;
 use engine::journal::{JournalError, runs_directory};
 
-/// Held by the process of the rehearsal: whether it is free tells a killed run from one that goes on.
+/// The file that a running rehearsal keeps locked, which distinguishes it from a killed one.
 const LOCK: &str = "lock";
-/// There where the cluster was kept on purpose.
+/// The file that marks a cluster that the user chose to keep.
 const KEPT: &str = "kept";
-/// The address of the engine.
+/// The file that holds the engine's address.
 const ENGINE: &str = "engine";
 
-/// `$XDG_STATE_HOME/kubectl-etcd/rehearsals`: one folder per rehearsal while it lasts.
-///
-/// # Errors
-/// No home folder.
+/// Returns `$XDG_STATE_HOME/kubectl-etcd/rehearsals`, which has a directory for each rehearsal.
 pub fn rehearsals_directory() -> Result<PathBuf, JournalError> {
     let runs = runs_directory()?;
     Ok(runs.with_file_name("rehearsals"))
 }
 
-/// A rehearsal's own folder: journal and snapshot of its replacement, and the mark that it lives.
+/// A rehearsal's locked directory, which holds the operation's journal and snapshot.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    /// The lock is as long as this is open.
+    /// The lock is held while this file is open.
     _lock: File,
 }
 
-/// What can be seen of a rehearsal's folder from outside.
+/// The state of a rehearsal, according to its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// A process works on it.
     GoesOn,
-    /// Kept on purpose.
+    /// The user chose to keep the cluster.
     Kept,
-    /// Its process ended without removing it.
+    /// The process ended without cleaning up.
     LeftOver,
-    /// Not begun here: whether it goes on cannot be told.
+    /// Another user or machine started the rehearsal, so it may still be running.
     Unknown,
 }
 
 impl Directory {
-    /// Makes the folder (0700) and takes its lock.
-    ///
-    /// # Errors
-    /// It cannot be written, or is another process's.
+    /// Creates the directory with mode 0700, and locks it.
     pub fn make(root: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
         let path = root.join(id);
         make_private_folder(&path).map_err(unusable(&path))?;
@@ -59,10 +52,7 @@ impl Directory {
         Ok(folder)
     }
 
-    /// Takes over the folder of a rehearsal whose process has ended.
-    ///
-    /// # Errors
-    /// It cannot be opened, or is another process's.
+    /// Locks an existing directory. Fails if its rehearsal is still running.
     pub fn take(root: &Path, id: &str) -> Result<Self, RehearsalError> {
         let path = root.join(id);
         let file = private_file()
@@ -77,23 +67,15 @@ impl Directory {
         Ok(Self { path, _lock: file })
     }
 
-    /// Its path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Marks it as kept on purpose.
-    ///
-    /// # Errors
-    /// It cannot be written.
+    /// Records that the user chose to keep the cluster.
     pub fn keep(&self) -> Result<(), RehearsalError> {
         fs::write(self.path.join(KEPT), "").map_err(unusable(&self.path))
     }
 
-    /// Removes it with everything in it.
-    ///
-    /// # Errors
-    /// It cannot be removed.
     pub fn remove(self) -> Result<(), RehearsalError> {
         match fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -104,7 +86,7 @@ impl Directory {
     }
 }
 
-/// The ids that have a folder here and were made on this engine.
+/// Returns the ids of the rehearsals in `root` that use this engine.
 pub fn known(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
@@ -115,7 +97,6 @@ pub fn known(root: &Path, engine: &str) -> Vec<String> {
         .collect()
 }
 
-/// What the folder of a rehearsal says of it.
 pub fn mark(root: &Path, id: &str) -> Mark {
     let path = root.join(id);
     let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK)) else {
@@ -148,7 +129,7 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> RehearsalError + '_ {
 mod tests {
     use super::*;
 
-    /// A program that another test starts has all locks, too, until it runs.
+    /// Retries, because another test's forked child holds our locks until it calls exec.
     fn soon<T>(look: impl Fn() -> Option<T>) -> T {
         let mut looks = (0..500).map(|_| {
             std::thread::sleep(std::time::Duration::from_millis(10));

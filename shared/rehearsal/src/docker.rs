@@ -5,13 +5,8 @@ use containers::docker::{DockerHost, Engine, EngineOptions, Environment, resolve
 
 use super::error::RehearsalError;
 
-/// The engine that the disposable cluster is made on: the one given, else docker's own choice.
-///
-/// Its members publish their client ports on its 127.0.0.1, so it has to be this machine's. Its
-/// address comes back too, as `--docker-host` takes it.
-///
-/// # Errors
-/// No engine is to be found, it is another machine's, or this system is Windows.
+/// Returns the given engine or docker's default, with its address as `--docker-host` takes it. The
+/// engine must be local, because the members publish their ports on its 127.0.0.1.
 pub fn local_engine(given: Option<&str>) -> Result<(Engine, DockerHostArg), RehearsalError> {
     if cfg!(windows) {
         return Err(RehearsalError::NotHere);
@@ -22,7 +17,7 @@ pub fn local_engine(given: Option<&str>) -> Result<(Engine, DockerHostArg), Rehe
     };
     let resolved = resolve(&options, &Environment::from_process())?;
     let host = resolved.endpoint.host.to_string();
-    // Over TCP a tunnel to anywhere may hide behind 127.0.0.1.
+    // Even a TCP address on 127.0.0.1 may be a tunnel to another machine.
     if !matches!(resolved.endpoint.host, DockerHost::Unix { .. }) {
         return Err(RehearsalError::NotLocal { host });
     }

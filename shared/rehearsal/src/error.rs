@@ -3,71 +3,50 @@
 use base::error::{Explain, Kind};
 use containers::docker::EngineError;
 
-/// Why a rehearsal could not be held. The replacement's own failures are not among these.
+/// A failure to set up a rehearsal, as opposed to a failure of the rehearsed operation.
 #[derive(Debug, thiserror::Error)]
 pub enum RehearsalError {
-    /// The engine is another machine's.
     #[error("the docker engine at \"{host}\" is not on this machine")]
     NotLocal {
-        /// Its address.
         host: String,
     },
-    /// Rehearsals are not held on this system.
     #[error("a rehearsal needs Linux or macOS")]
     NotHere,
-    /// The image is not there.
     #[error("the image \"{image}\" is not on the docker engine at \"{host}\"")]
     NoImage {
-        /// The image.
         image: String,
-        /// The engine's address.
         host: String,
     },
-    /// The image is not one of etcd.
     #[error("the image \"{image}\" did not report its etcd version: {said}")]
     NoEtcd {
-        /// The image.
         image: String,
-        /// What it said instead.
+        /// The last line that the container printed.
         said: String,
     },
-    /// The engine.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// A member did not come up.
     #[error("the rehearsal's cluster did not come up within {seconds} s: {why}")]
     NotUp {
-        /// The time given.
         seconds: u64,
-        /// What is missing, with a container's last words.
+        /// The number of healthy members, and each member's last log line.
         why: String,
     },
-    /// The snapshot could not be loaded.
     #[error("the snapshot \"{path}\" could not be loaded: {why}")]
     Snapshot {
-        /// The file.
         path: String,
-        /// Why.
         why: String,
     },
-    /// The member could not be broken.
     #[error("the rehearsal's member could not be broken: {why}")]
     Break {
-        /// Why.
         why: String,
     },
-    /// Where a rehearsal's own files are.
     #[error("\"{path}\" cannot be used: {why}")]
     File {
-        /// The path.
         path: String,
-        /// Why.
         why: String,
     },
-    /// Another process works on it.
     #[error("the rehearsal {id} is running in another process")]
     GoesOn {
-        /// Its id.
         id: String,
     },
 }

@@ -9,19 +9,18 @@ use containers::docker::Engine;
 use super::error::RehearsalError;
 use super::{damage, request, tar_file};
 
-/// What was done, in words.
+/// Describes the fault to the user.
 pub const WHAT: &str = "its database refers to one page twice: it panics at every start";
 
-/// How often it must have been started again to be a crash loop (`docs/guides/replace.md`).
+/// The number of restarts that counts as a crash loop (`docs/guides/replace.md`).
 const RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
 const PATIENCE: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long etcd may take to end in peace.
+/// How long etcd may take to shut down gracefully.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// Breaks a member as the incident did, and waits until it crash-loops. Returns the size of its
-/// database.
+/// Corrupts a member's database and waits until it crash-loops. Returns the database's size.
 pub(crate) async fn break_member(
     engine: &Engine,
     container: &str,
@@ -36,7 +35,7 @@ pub(crate) async fn break_member(
     tar_file::fetch(engine, container, &format!("{snap}/db"), &tar).await?;
     let (offset, bytes) = tar_file::place_of_file(&tar).map_err(failed)?;
     damage::refer_twice(&tar, offset).map_err(failed)?;
-    // The very tar that came out goes back in: owner, mode and times stay.
+    // Upload the same tar file, to preserve the owner, mode and times.
     let parts = tar_file::parts(File::open(&tar).map_err(failed)?);
     engine
         .put_archive_stream(container, &snap, parts, tar_file::DEADLINE)

@@ -7,14 +7,14 @@ use std::time::Duration;
 use base::error::ShownError;
 use cluster::etcd::{EtcdClient, EtcdError, wire};
 
-/// So many keys make a bucket with branch pages, which the damage needs.
+/// Enough keys to give the bucket the branch page that `damage` needs.
 const KEYS: usize = 1000;
 /// etcd's own limit of operations in a transaction is 128 (embed/config.go, DefaultMaxTxnOps).
 const BATCH: usize = 100;
 const VALUE_BYTES: usize = 512;
 const PREFIX: &str = "kubectl-etcd.io/rehearsal/";
 
-/// Writes some keys, beside whatever a snapshot brought.
+/// Writes test keys, in addition to any that a snapshot restored.
 pub async fn fill(client: &EtcdClient) -> Result<(), EtcdError> {
     let keys: Vec<usize> = (0..KEYS).collect();
     for batch in keys.chunks(BATCH) {

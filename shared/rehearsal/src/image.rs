@@ -11,26 +11,22 @@ use super::error::RehearsalError;
 use super::once::once;
 use super::request;
 
-/// etcd's own image, where neither a cluster nor the user names one
-/// (etcd-io/etcd, release notes of each release: "quay.io/coreos/etcd").
+/// The official image, used if neither the user nor a real cluster names one.
 pub const DEFAULT_IMAGE: &str = "quay.io/coreos/etcd:v3.5.30";
 
-/// `etcd --version` takes milliseconds, a container's start on a busy laptop does not.
+/// Allows for a slow container start on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What the user said of the image.
+/// The user's image options.
 #[derive(Clone, Debug, Default)]
 pub struct ImageChoice {
-    /// This one and no other.
+    /// Overrides the real cluster's image.
     pub image: Option<String>,
-    /// It may be pulled.
+    /// Whether a missing image may be pulled.
     pub pull: bool,
 }
 
-/// Finds the image on the engine (or pulls it, where that is allowed) and asks its etcd's version.
-///
-/// # Errors
-/// It is not there, or it holds no etcd.
+/// Selects the image, pulls it if that is needed and allowed, and returns it with its etcd version.
 pub async fn choose_image(
     engine: &Engine,
     choice: &ImageChoice,
@@ -61,7 +57,7 @@ pub async fn choose_image(
     let said = once(engine, &asked, DEADLINE, async |_| Ok(())).await;
     let text = match said {
         Ok(said) => said.text,
-        // A missing program is a start that the engine refuses.
+        // The engine fails to start the container if the image has no etcd binary.
         Err(RehearsalError::Engine(
             EngineError::Api { message, .. } | EngineError::NotFound { message },
         )) => message,

@@ -9,21 +9,18 @@ use serde_json::Value;
 use super::directory::{self, Mark};
 use super::names;
 
-/// Other rehearsals on an engine, by what is known of them.
+/// The ids of other rehearsals on an engine, by state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
     /// Their process ended without removing them.
     pub ended: Vec<String>,
-    /// Kept on purpose.
+    /// The user chose to keep these.
     pub kept: Vec<String>,
-    /// Begun by somebody else: whether they go on cannot be told from here.
+    /// Someone else started these, so they may still be running.
     pub unknown: Vec<String>,
 }
 
-/// Looks for other rehearsals on the engine and in the folder of this user's.
-///
-/// # Errors
-/// The engine could not be asked.
+/// Finds other rehearsals on the engine and in this user's state directory.
 pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, EngineError> {
     let mut ids: BTreeSet<String> = directory::known(root, engine.host()).into_iter().collect();
     let id = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);

@@ -7,19 +7,15 @@ use serde_json::Value;
 
 use super::error::RehearsalError;
 
-/// What a program said in a container that ran once.
 pub struct Said {
-    /// Exit code.
     pub code: i64,
-    /// Its output, both streams, line by line.
+    /// The combined stdout and stderr.
     pub text: String,
 }
 
-/// Lines of output that are kept.
 const LINES: u32 = 200;
 
-/// Runs the container that `request` describes until it ends, after `prepare` has had its way with
-/// it, and removes it.
+/// Creates a container, calls `prepare` with its ID, runs it to completion and removes it.
 pub async fn once(
     engine: &Engine,
     request: &Value,

@@ -21,18 +21,16 @@ use engine::Cluster;
 use engine::journal::{Run, parse};
 use engine::{Choices, Environment, Options};
 
-/// What the user wants of the rehearsal.
 #[derive(Clone, Debug, Default)]
 pub struct RehearsalOptions {
-    /// The image.
     pub image: ImageChoice,
     /// A snapshot to load.
     pub snapshot: Option<PathBuf>,
-    /// etcd's user, where the snapshot brings authentication.
+    /// The credentials for a snapshot that has authentication enabled.
     pub login: Option<Login>,
     /// A helper program to use instead of the embedded one.
     pub helper_binary: Option<PathBuf>,
-    /// Add a voter even where a learner could be.
+    /// Add the new member as a voter even if learners are supported.
     pub no_learner: bool,
     /// Break a majority of the members instead of one.
     pub lost_quorum: bool,
@@ -40,7 +38,7 @@ pub struct RehearsalOptions {
     pub wait: Duration,
 }
 
-/// A cluster of our own making with one broken member.
+/// A disposable cluster with one or more broken members.
 pub struct Rehearsal {
     id: String,
     engine: Engine,
@@ -57,11 +55,8 @@ pub struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// Makes the cluster, fills it, and breaks a member. What was made of it where this fails is
-    /// the caller's to [remove](super::remove).
-    ///
-    /// # Errors
-    /// It could not be made.
+    /// Creates the cluster, writes test keys and breaks it. After a failure, the caller must
+    /// [remove](super::remove) what was created.
     pub async fn prepare(
         folder: &Directory,
         id: &str,
@@ -162,18 +157,12 @@ impl Rehearsal {
         }
     }
 
-    /// Looks for every key whose write was acknowledged, and returns their number.
-    ///
-    /// # Errors
-    /// One is missing, or the cluster does not answer.
+    /// Checks that every acknowledged key exists, and returns their number.
     pub async fn verify_writes(&self) -> Result<usize, ShownError> {
         fill::verify(&client(&self.settings).await?, &self.acknowledged).await
     }
 
-    /// What it showed, by the journal of its replacement; `took` is the whole replacement.
-    ///
-    /// # Errors
-    /// The journal cannot be read.
+    /// Builds the report from the replacement's journal. `took` is its total duration.
     pub fn report(&self, run: &Run, took: Duration) -> Result<Report, ShownError> {
         let journal = run.folder.join(engine::journal::JOURNAL);
         let text = std::fs::read_to_string(&journal).map_err(|error| RehearsalError::File {

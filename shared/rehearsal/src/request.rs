@@ -4,29 +4,28 @@ use serde_json::{Value, json};
 
 use super::names;
 
-/// Where a member's volume is in its container.
+/// The mount point of a member's volume.
 pub const VOLUME: &str = "/var/lib/kubectl-etcd-rehearsal";
-/// Its data folder: below the mount, so that a restored one can be made there.
+/// The data directory is below the mount point, so that a restore can create it.
 pub const DATA_DIR: &str = "/var/lib/kubectl-etcd-rehearsal/etcd";
-/// Where the snapshot's volume is.
+/// The mount point of the snapshot's volume.
 pub(crate) const SNAPSHOT_VOLUME: &str = "/kubectl-etcd-snapshot";
-/// The ports inside the network, etcd's own.
+/// etcd's default ports, used within the Docker network.
 const CLIENT: u16 = 2379;
 const PEER: u16 = 2380;
 
-/// A member as it is to be.
+/// The settings of one member's container.
 pub struct Member<'a> {
-    /// The rehearsal.
+    /// The rehearsal's id.
     pub id: &'a str,
-    /// Its number, from 1.
+    /// The member's number, starting at 1.
     pub number: usize,
-    /// Of so many.
+    /// The number of members.
     pub count: usize,
-    /// Port on 127.0.0.1 of the engine's machine.
+    /// The published client port on 127.0.0.1.
     pub port: u16,
-    /// Image.
     pub image: &'a str,
-    /// Flags that say how it works.
+    /// The flags copied from the real cluster.
     pub flags: &'a [(String, String)],
 }
 
@@ -35,12 +34,10 @@ pub fn client_url(id: &str, number: usize) -> String {
     format!("http://{}:{CLIENT}", names::member(id, number))
 }
 
-/// Its peer URL.
 pub fn peer_url(id: &str, number: usize) -> String {
     format!("http://{}:{PEER}", names::member(id, number))
 }
 
-/// `--initial-cluster`.
 pub fn initial_cluster(id: &str, count: usize) -> String {
     (1..=count)
         .map(|number| format!("{}={}", names::member(id, number), peer_url(id, number)))
@@ -48,22 +45,20 @@ pub fn initial_cluster(id: &str, count: usize) -> String {
         .join(",")
 }
 
-/// `--initial-cluster-token`.
 pub fn token(id: &str) -> String {
     format!("rehearsal-{id}")
 }
 
-/// A volume mounted.
 pub fn mount(volume: &str, target: &str) -> Value {
     json!({ "Type": "volume", "Source": volume, "Target": target,
             "VolumeOptions": { "NoCopy": true } })
 }
 
 impl Member<'_> {
-    /// The request that makes its container.
+    /// Returns the container's create request.
     ///
-    /// Plain HTTP inside a network of its own: a certificate maker would be in the program for the
-    /// rehearsal alone, and what the replacement does is the same over both.
+    /// Members use plain HTTP on a private network. TLS would not change the replacement, and would
+    /// add a certificate generator to the binary.
     pub fn request(&self) -> Value {
         let name = names::member(self.id, self.number);
         let network = names::network(self.id);
@@ -116,7 +111,7 @@ impl Member<'_> {
     }
 }
 
-/// A program of the image that runs once, without a network.
+/// Returns the create request of a container that runs one command without a network.
 pub fn once(id: &str, image: &str, words: &[&str], mounts: &[Value]) -> Value {
     let (program, arguments) = words.split_first().unwrap_or((&"etcd", &[]));
     json!({

@@ -37,7 +37,7 @@ pub async fn restore(
             code: -1,
             text: String::new(),
         };
-        // etcdutl came with 3.5 and etcdctl's own restore went with 3.6 (etcd CHANGELOG-3.5, 3.6).
+        // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
             let words = [
                 program.to_owned(),
@@ -71,7 +71,7 @@ pub async fn restore(
             .await;
             match ran {
                 Ok(ended) => said = ended,
-                // There is no such program in the image: the engine could not start it.
+                // The image has no etcdutl, so the container failed to start.
                 Err(RehearsalError::Engine(error)) if program == "etcdutl" => {
                     said.text = error.to_string();
                     continue;

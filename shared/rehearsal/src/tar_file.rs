@@ -11,14 +11,13 @@ use futures_util::{Stream, StreamExt as _, stream};
 
 use super::error::RehearsalError;
 
-/// What is in memory at a time.
+/// The amount of data that is held in memory at once.
 const PART_BYTES: usize = 1 << 20;
-/// A database of etcd is at most some gigabytes.
+/// Enough to transfer a database of several gigabytes.
 pub const DEADLINE: Duration = Duration::from_secs(1800);
-/// A tar is made of blocks of this size.
 const BLOCK_BYTES: u64 = 512;
 
-/// A tar of one file, made while it is read.
+/// Streams a tar archive that contains one file.
 pub(crate) fn of_file(
     path: &Path,
     name: &str,
@@ -31,14 +30,14 @@ pub(crate) fn of_file(
     header.set_mode(0o600);
     header.set_cksum();
     let padding = size.next_multiple_of(BLOCK_BYTES) - size;
-    // Two empty blocks end it.
+    // A tar archive ends with two empty blocks.
     let end = vec![0; usize::try_from(padding + 2 * BLOCK_BYTES).unwrap_or_default()];
     let head = Cursor::new(header.as_bytes().to_vec());
-    // No more than the header says, should the file grow meanwhile.
+    // Limit the content to the size in the header, in case the file grows.
     Ok(parts(head.chain(file.take(size)).chain(Cursor::new(end))))
 }
 
-/// A file of this machine in parts.
+/// Streams a reader in chunks.
 pub fn parts(
     mut reader: impl Read + Send + 'static,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {
@@ -55,7 +54,7 @@ pub fn parts(
     })
 }
 
-/// Brings the tar of one file of a container here.
+/// Downloads a container's file as a tar archive to `to`.
 pub async fn fetch(
     engine: &Engine,
     container: &str,
@@ -75,7 +74,7 @@ pub async fn fetch(
     Ok(())
 }
 
-/// Where the one file of a tar begins in it, and its size.
+/// Returns the offset and size of the first file in a tar archive.
 pub(crate) fn place_of_file(tar: &Path) -> io::Result<(u64, u64)> {
     let mut archive = tar::Archive::new(File::open(tar)?);
     let entry = archive

@@ -3,7 +3,7 @@
 use super::report::StepTime;
 use engine::journal::{Entry, Event};
 
-/// What each step took, by the journal: from its beginning to its end.
+/// Returns the duration of each completed step in a journal.
 pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
     let mut found = Vec::new();
     let mut begun = None;

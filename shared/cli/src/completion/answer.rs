@@ -6,21 +6,21 @@ use std::fmt::Write as _;
 use clap::Command;
 use clap_complete::CompletionCandidate;
 
-/// cobra: the shell is not to fall back to file names (`ShellCompDirectiveNoFileComp`).
+/// cobra's `ShellCompDirectiveNoFileComp`: do not fall back to file names.
 const NO_FILES: u8 = 4;
-/// cobra: the shell is not to add a blank (`ShellCompDirectiveNoSpace`).
+/// cobra's `ShellCompDirectiveNoSpace`: do not append a space.
 const NO_SPACE: u8 = 2;
 
-/// The id of the candidate that stands for all of the shell's own file names.
+/// The id of a placeholder candidate that enables the shell's file completion.
 const SHELL_FILES: &str = "the shell's own file names";
 
-/// Completes an argument that names a file: the shell does it.
+/// Delegates the completion of a path to the shell.
 pub(super) fn shell_files(_: &OsStr) -> Vec<CompletionCandidate> {
     vec![CompletionCandidate::new("").id(Some(SHELL_FILES.to_owned()))]
 }
 
-/// Answers in cobra's protocol: a candidate a line, a tab, its description; then `:DIRECTIVE`.
-/// Whatever cannot be completed yields no candidates: nothing goes wrong in a user's prompt.
+/// Completes `words` in cobra's protocol: one `CANDIDATE<tab>DESCRIPTION` per line, and then
+/// `:DIRECTIVE`. A failure gives no candidates, so that no error appears at the prompt.
 pub fn answer(mut command: Command, words: &[OsString]) -> String {
     let mut args = vec![OsString::from(command.get_name())];
     args.extend_from_slice(words);
@@ -38,7 +38,7 @@ pub fn answer(mut command: Command, words: &[OsString]) -> String {
 }
 
 fn render(candidates: &[CompletionCandidate], word: &str) -> String {
-    // Shells want the bare value after `--flag=`.
+    // After `--flag=`, shells expect only the value.
     let flag_length = match word.find('=') {
         Some(at) if word.starts_with('-') => at + 1,
         _ => 0,
@@ -54,7 +54,7 @@ fn render(candidates: &[CompletionCandidate], word: &str) -> String {
         let value = candidate.get_value().to_string_lossy();
         let value = value.strip_prefix(prefix).unwrap_or(&value);
         let is_flag = value.starts_with('-') && prefix.is_empty();
-        // Among subcommands and names, flags would only be in the way.
+        // Offer flags only after a dash, so that they do not hide subcommands and names.
         let breaks_the_line = value.chars().any(char::is_control);
         if value.is_empty() || breaks_the_line || (is_flag && !word.starts_with('-')) {
             continue;

@@ -3,8 +3,8 @@
 use clap::{Arg, Command, ValueHint};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 
-/// Gives every argument of the tree, subcommands included, the candidates that `find` has for its
-/// id. File names are left to the shell, which knows `~`, hidden files and its own quoting.
+/// Adds the candidates that `find` returns to each argument of a command and its subcommands. Paths
+/// are left to the shell, which handles `~`, hidden files and quoting.
 pub fn attach(tree: Command, find: &dyn Fn(&str) -> Option<ArgValueCandidates>) -> Command {
     tree.mut_args(|arg| match find(arg.get_id().as_str()) {
         Some(candidates) => arg.add(candidates),

@@ -23,11 +23,7 @@ pub enum CompletionCommand {
 }
 
 impl CompletionCommand {
-    /// Prints the script of `program`, or installs the helper of the kubectl plugin whose file is
-    /// `plugin`.
-    ///
-    /// # Errors
-    /// The helper cannot be installed.
+    /// Prints the script for `program`, or installs the helper for the plugin binary `plugin`.
     pub fn run(self, program: &str, plugin: &str, printer: Printer) -> Result<(), ShownError> {
         let shell = match self {
             Self::Bash => Shell::Bash,

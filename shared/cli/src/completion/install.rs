@@ -8,11 +8,8 @@ use base::error::ShownError;
 
 use crate::system::link_program;
 
-/// Puts the helper that kubectl asks for completion beside the plugin found on PATH, and says
-/// where. `program` is what people call the same program by without kubectl.
-///
-/// # Errors
-/// When the plugin is not on PATH, and those of [`link_helper`].
+/// Installs kubectl's completion helper beside the plugin on PATH, and returns its path. `program`
+/// is the plugin's name when it runs without kubectl.
 pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError> {
     let found = which::which(plugin).map_err(|error| {
         ShownError::usage(format!("{plugin:?} is not on your PATH"))
@@ -26,11 +23,8 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
     link_helper(&found)
 }
 
-/// Puts the helper beside the file of a plugin. It is a link to the plugin's own name, so that it
-/// stays right when krew moves on.
-///
-/// # Errors
-/// When something else has the helper's name, or the folder cannot be written.
+/// Creates the helper as a relative link to `plugin`, so that it survives an upgrade by krew. Fails
+/// if an unrelated file has the helper's name.
 pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let name = plugin.file_name().unwrap_or_default();
     let text = name.to_string_lossy();
@@ -56,8 +50,8 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     Ok(helper)
 }
 
-/// Whether what has the helper's name is nobody else's: a link to the plugin, one that leads
-/// nowhere, the script of a release's archive, or on Windows an earlier copy.
+/// Returns whether `helper` is absent, a link to the plugin, a dangling link, a release's script
+/// or, on Windows, an earlier copy.
 fn may_go(helper: &Path, plugin: &OsStr) -> bool {
     let Ok(there) = fs::symlink_metadata(helper) else {
         return true;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Completion: one answer for every shell, by cobra's protocol, which kubectl speaks, too.
+//! Shell completion in cobra's protocol, which kubectl and all our completion scripts use.
 
 mod answer;
 mod attach;

@@ -3,15 +3,15 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// kubectl (1.26 and newer) asks a program of this name with the plugin's file name behind it
-/// (kubectl, pkg/cmd/plugin/plugin_completion.go).
+/// kubectl 1.26 and later complete a plugin by running a program with this prefix (kubectl,
+/// pkg/cmd/plugin/plugin_completion.go).
 const HELPER_PREFIX: &str = "kubectl_complete-";
 
-/// What cobra's own completion scripts put first.
+/// The first argument that cobra's completion scripts pass.
 const HIDDEN_COMMAND: &str = "__complete";
 
-/// The words to complete, the one under the cursor last, where the program was called for
-/// completion; `None` where it was called for its work.
+/// Returns the words up to and including the one at the cursor, or `None` if `argv` is not a
+/// completion request.
 pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
     let (program, rest) = argv.split_first()?;
     let name = Path::new(program).file_name().unwrap_or_default();
@@ -24,8 +24,7 @@ pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
     }
 }
 
-/// The value of a flag among the words before the cursor, as `--flag value` or `--flag=value`;
-/// the last one counts.
+/// Returns the last value given as `--flag value` or `--flag=value` before the cursor.
 pub fn value_of(words: &[OsString], flag: &str) -> Option<String> {
     let (_, before) = words.split_last()?;
     let mut found = None;

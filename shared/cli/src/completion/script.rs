@@ -1,19 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The shells there are scripts for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shell {
     /// bash 3.2 or newer.
     Bash,
-    /// zsh.
     Zsh,
-    /// fish.
     Fish,
     /// PowerShell 5.1 or newer.
     Powershell,
 }
 
 impl Shell {
-    /// All of them, with the ending of their scripts' file names.
+    /// Every shell, with the file extension of its script.
     pub const ALL: [(Self, &'static str); 4] = [
         (Self::Bash, "bash"),
         (Self::Zsh, "zsh"),
@@ -22,8 +19,8 @@ impl Shell {
     ];
 }
 
-/// The script that makes a shell ask `program` when it is called by its file name. It never
-/// touches kubectl's own completion, which asks by itself.
+/// Returns the script that completes `program` when it runs directly. kubectl's completion is
+/// unaffected, because it calls the helper.
 pub fn script(shell: Shell, program: &str) -> String {
     let template = match shell {
         Shell::Bash => include_str!("scripts/bash"),
@@ -37,9 +34,8 @@ pub fn script(shell: Shell, program: &str) -> String {
         .replace("FUNCTION", &format!("_{function}"))
 }
 
-/// The executable that kubectl asks for the completion of a plugin, for places where it cannot be
-/// a link to the plugin itself (an archive that krew unpacks). It is named
-/// `kubectl_complete-` and what follows `kubectl-` in the plugin's file name.
+/// Returns the `kubectl_complete-NAME` script for the plugin `kubectl-NAME`. It is for archives
+/// that krew unpacks, which cannot contain a link.
 pub fn helper(plugin: &str) -> String {
     include_str!("scripts/helper").replace("PLUGIN", plugin)
 }

@@ -3,18 +3,18 @@
 use std::future::Future;
 use std::time::Duration;
 
-/// How long a live answer may take. Past that what is known without the network has to do: a
-/// person waits at the prompt, and 300 ms is what is felt as a pause.
+/// The limit for a network lookup, after which completion uses local data. A user notices a pause
+/// of 300 ms.
 pub const PATIENCE: Duration = Duration::from_millis(250);
 
-/// What the future yields within [`PATIENCE`], on a runtime of its own.
+/// Runs a future on a new runtime, and returns `None` after [`PATIENCE`].
 pub fn within<T>(future: impl Future<Output = Option<T>>) -> Option<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .ok()?;
     let answer = runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await });
-    // A name look-up that hangs must not hold the prompt when the runtime goes.
+    // Dropping the runtime would wait for a hanging DNS lookup.
     runtime.shutdown_background();
     answer.ok().flatten()
 }

@@ -14,7 +14,6 @@ pub struct PrinterArgs {
 }
 
 impl PrinterArgs {
-    /// The printer that they ask for.
     pub fn printer(self) -> Printer {
         Printer::new(false, self.plain)
     }

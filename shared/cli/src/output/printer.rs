@@ -7,31 +7,27 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::invocation::in_own_words;
 
-/// Decides once what is written where: data on stdout, all else on stderr,
-/// colour only on a terminal and without `NO_COLOR`.
+/// Writes data to stdout and everything else to stderr. Uses colour only on a terminal, and honours
+/// `NO_COLOR`.
 #[derive(Debug, Clone, Copy)]
 pub struct Printer {
     quiet: bool,
     plain: bool,
 }
 
-/// What a piece of text means; colour follows from it, never the other way round.
+/// The meaning of a piece of text, which determines its colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Style {
-    /// Good news.
     Good,
-    /// Needs a look soon.
+    /// Needs attention soon.
     Warning,
     /// Needs action now.
     Bad,
-    /// The subject of a line.
     Heading,
-    /// Secondary text.
     Dim,
 }
 
 impl Style {
-    /// The ANSI style.
     pub fn ansi(self) -> anstyle::Style {
         use anstyle::{AnsiColor, Style};
         match self {
@@ -43,7 +39,7 @@ impl Style {
         }
     }
 
-    /// Wraps `text` in this style; the streams below strip it where colour is not wanted.
+    /// Wraps `text` in this style. [`Printer`] strips the style if colour is disabled.
     pub fn paint(self, text: impl std::fmt::Display) -> String {
         let style = self.ansi();
         format!("{style}{text}{style:#}")
@@ -65,7 +61,6 @@ impl Printer {
         self.plain
     }
 
-    /// Whether stdout is a terminal.
     pub fn stdout_is_terminal(self) -> bool {
         io::stdout().is_terminal()
     }
@@ -96,8 +91,8 @@ impl Printer {
         let _ = out.flush();
     }
 
-    /// Writes a text for people to stdout: the plugins are called in it as this process was, and for
-    /// a screen reader nothing stands in columns.
+    /// Writes prose to stdout. Adapts the plugins' names and, in plain mode, removes column
+    /// alignment.
     pub fn text(self, text: &str) {
         let text = in_own_words(text);
         if self.plain {
@@ -107,7 +102,7 @@ impl Printer {
         }
     }
 
-    /// Writes data to stdout byte for byte: escape sequences in it are data, not colour.
+    /// Writes data to stdout without stripping escape sequences.
     pub fn exact(self, text: &str) {
         let mut out = io::stdout().lock();
         let _ = out.write_all(text.as_bytes());
@@ -143,8 +138,8 @@ impl Printer {
         self.line(&format!("{}{body}", Style::Bad.paint("error:")));
     }
 
-    /// A spinner or bar on stderr; hidden when quiet, plain or without a terminal.
-    /// With a `length` (in bytes) it is a bar, else a spinner.
+    /// Shows a progress bar for `length` bytes, or else a spinner, on stderr. It is hidden in quiet
+    /// or plain mode, and without a terminal.
     pub fn progress(self, message: &str, length: Option<u64>) -> ProgressBar {
         let hidden = self.quiet || self.plain || !io::stderr().is_terminal();
         let target = if hidden {
@@ -174,7 +169,7 @@ impl Printer {
     }
 }
 
-/// Every line with one blank between its words and none before them.
+/// Removes indentation and collapses runs of spaces.
 fn without_columns(text: &str) -> String {
     let lines = text.lines().map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();

@@ -6,8 +6,8 @@ use indicatif::ProgressBar;
 
 use super::Printer;
 
-/// The steps of a longer work: a line for each, and a spinner below the last one while it takes its
-/// time. Clones share it, so that what is said beside the work does not break the spinner's line.
+/// Prints a line for each step of a long task, with a spinner below the current one. Clones share
+/// the spinner, so that their notes do not corrupt its line.
 #[derive(Clone, Debug)]
 pub struct Steps {
     printer: Printer,
@@ -15,7 +15,6 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// No step has begun.
     pub fn new(printer: Printer) -> Self {
         Self {
             printer,
@@ -23,7 +22,7 @@ impl Steps {
         }
     }
 
-    /// Says what is done now.
+    /// Starts a step.
     pub fn next(&self, text: &str) {
         let mut spinner = self.spinner();
         clear(spinner.take());
@@ -31,7 +30,7 @@ impl Steps {
         *spinner = Some(self.printer.progress("", None));
     }
 
-    /// Says something while the step goes on.
+    /// Prints a note during the current step.
     pub fn note(&self, text: &str) {
         match &*self.spinner() {
             Some(spinner) => spinner.suspend(|| self.printer.note(text)),
@@ -39,7 +38,7 @@ impl Steps {
         }
     }
 
-    /// The last step is over, or the work.
+    /// Removes the spinner.
     pub fn done(&self) {
         clear(self.spinner().take());
     }

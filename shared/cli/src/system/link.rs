@@ -4,18 +4,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Makes a program known under another name, in one step and in place of what has that name: by a
-/// link, on Windows, where a link is not everybody's to make, by a copy. A relative `target` counts
-/// from the folder of `link`.
-///
-/// # Errors
-/// The folder cannot be written, or another folder has the name.
+/// Atomically creates or replaces `link` as a symbolic link to a binary. On Windows it makes a
+/// copy, because links need privileges. A relative `target` is relative to the link's directory.
 pub fn link_program(target: &Path, link: &Path) -> io::Result<()> {
     let name = link.file_name().unwrap_or_default().to_string_lossy();
     let beside = link.with_file_name(format!(".{name}.{}", std::process::id()));
     let made = make(target, &beside).and_then(|()| fs::rename(&beside, link));
     if made.is_err() {
-        // Nobody needs what was begun.
         let _ = fs::remove_file(&beside);
     }
     made

@@ -4,17 +4,14 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 
-/// Keeps other processes from working on a file, not from reading it, as long as it lives.
+/// An exclusive lock on a file, held until it is dropped. Other processes can still read the file.
 #[derive(Debug)]
 pub struct Lock {
     _held: File,
 }
 
 impl Lock {
-    /// Takes it; `None` where another process has it.
-    ///
-    /// # Errors
-    /// The system gives none.
+    /// Takes the lock, or returns `None` if another process holds it.
     pub fn take(path: &Path, file: &File) -> io::Result<Option<Self>> {
         let held = lockable(path, file)?;
         match held.try_lock() {
@@ -25,13 +22,12 @@ impl Lock {
     }
 }
 
-/// The file itself.
 #[cfg(unix)]
 fn lockable(_: &Path, file: &File) -> io::Result<File> {
     file.try_clone()
 }
 
-/// A file beside: elsewhere a lock keeps readers out, too.
+/// Opens a separate lock file, because a Windows lock also blocks readers.
 #[cfg(not(unix))]
 fn lockable(path: &Path, _: &File) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What differs between the systems that the plugins run on, each in one place.
+//! Hides the differences between operating systems.
 
 mod link;
 mod lock;

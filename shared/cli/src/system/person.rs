@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Who runs this, and where, for records that others read.
+//! Identifies the user and the machine in records that other operators read.
 
-/// The person's login name, behind `sudo` too.
+/// Returns the login name. Under `sudo`, this is the invoking user's.
 pub fn user_name() -> String {
     let known = ["SUDO_USER", "USER", "LOGNAME", "USERNAME"];
     let mut values = known.iter().filter_map(|name| std::env::var(name).ok());
@@ -21,7 +21,6 @@ fn nameless() -> String {
     "somebody".to_owned()
 }
 
-/// What this machine calls itself.
 #[cfg(unix)]
 pub fn machine_name() -> String {
     rustix::system::uname()
@@ -30,7 +29,6 @@ pub fn machine_name() -> String {
         .into_owned()
 }
 
-/// What this machine calls itself.
 #[cfg(not(unix))]
 pub fn machine_name() -> String {
     std::env::var("COMPUTERNAME").unwrap_or_else(|_| "this machine".to_owned())

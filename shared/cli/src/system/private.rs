@@ -1,26 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Files and folders that only their owner can read. On Windows the profile's folder, beneath
-//! which they stand, is its owner's alone, and what is made in it is as the folder is.
+//! Creates files and directories that only their owner can read. On Windows, they inherit that
+//! restriction from the user's profile directory.
 
 use std::fs::{DirBuilder, OpenOptions};
 use std::io;
 use std::path::Path;
 
-/// How a private file is made (0600).
+/// Returns options that create a file with mode 0600.
 pub fn private_file() -> OpenOptions {
     with_mode(0o600)
 }
 
-/// How a private file is made that can be run (0700).
+/// Returns options that create an executable with mode 0700.
 pub fn private_program() -> OpenOptions {
     with_mode(0o700)
 }
 
-/// Makes a private folder (0700) with all above it; one that is there is left as it is.
-///
-/// # Errors
-/// It cannot be made.
+/// Creates a directory and its parents with mode 0700. Existing directories are unchanged.
 pub fn make_private_folder(path: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
@@ -28,10 +25,7 @@ pub fn make_private_folder(path: &Path) -> io::Result<()> {
     builder.recursive(true).create(path)
 }
 
-/// Makes lasting what was made, renamed or removed in a folder; Windows does so by itself.
-///
-/// # Errors
-/// The disk fails.
+/// Syncs a directory so that its entries survive a crash. Windows needs no such call.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     if cfg!(unix) {
         std::fs::File::open(path)?.sync_all()?;

@@ -3,10 +3,7 @@
 use std::io;
 use std::path::Path;
 
-/// What can still be written to the disk of a folder; `None` where the system is not asked.
-///
-/// # Errors
-/// The system does not tell.
+/// Returns the space available on a directory's file system, or `None` on systems other than Unix.
 #[cfg(unix)]
 pub fn free_bytes(folder: &Path) -> io::Result<Option<u64>> {
     let free =
@@ -14,10 +11,6 @@ pub fn free_bytes(folder: &Path) -> io::Result<Option<u64>> {
     Ok(Some(free))
 }
 
-/// What can still be written to the disk of a folder: here only the writing tells.
-///
-/// # Errors
-/// None.
 #[cfg(not(unix))]
 pub fn free_bytes(_: &Path) -> io::Result<Option<u64>> {
     Ok(None)

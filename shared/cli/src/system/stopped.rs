@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Ctrl-C, or whatever else ends a program politely: the terminal closed, a service stopped. What cannot
-/// be listened to simply kills.
+/// Waits for SIGINT, SIGTERM or SIGHUP. A signal whose handler cannot be installed kills the
+/// process.
 #[cfg(unix)]
 pub async fn stopped() {
     use std::io::IsTerminal as _;
@@ -14,7 +14,7 @@ pub async fn stopped() {
             Err(_) => std::future::pending().await,
         }
     };
-    // `nohup` lets a program outlive its terminal, and takes its output away from there.
+    // Ignore SIGHUP under `nohup`, which redirects stderr away from the terminal.
     let goes_with_terminal = std::io::stderr().is_terminal();
     tokio::select! {
         () = next(SignalKind::interrupt()) => {}
@@ -23,7 +23,6 @@ pub async fn stopped() {
     }
 }
 
-/// Ctrl-C.
 #[cfg(not(unix))]
 pub async fn stopped() {
     if tokio::signal::ctrl_c().await.is_err() {

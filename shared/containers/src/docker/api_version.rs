@@ -5,14 +5,11 @@ use std::fmt;
 /// A version of the Engine API such as 1.41.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ApiVersion {
-    /// Always 1 so far.
     pub major: u16,
-    /// Grows with each release.
     pub minor: u16,
 }
 
 impl ApiVersion {
-    /// `major.minor`.
     pub const fn new(major: u16, minor: u16) -> Self {
         Self { major, minor }
     }

@@ -14,28 +14,28 @@ use super::engine::{query, segment};
 use super::tar_entries::{self, ArchiveEntry};
 use super::{Engine, EngineError};
 
-/// What `docker cp` sees of a path before it copies.
+/// The metadata of a path in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PathStat {
     /// The last part of the path.
     pub name: String,
-    /// Bytes; of a folder what its file system says.
+    /// For a directory, this is the size that its file system reports.
     pub size_bytes: u64,
-    /// Go's file mode: permissions in the low nine bits, bit 31 for a folder, bit 27 for a link.
+    /// Go's file mode: the low nine bits are permissions, bit 31 marks a directory, and bit 27 a
+    /// link.
     pub mode: u32,
-    /// Where a symbolic link leads; empty otherwise.
+    /// Empty unless the path is a symbolic link.
     pub link_target: String,
 }
 
 impl PathStat {
-    /// Whether it is a folder.
     pub fn is_dir(&self) -> bool {
         self.mode & (1 << 31) != 0
     }
 }
 
 impl Engine {
-    /// What is at `path` inside a container, running or not.
+    /// Returns the metadata of `path` in a running or stopped container.
     pub async fn archive_stat(&self, container: &str, path: &str) -> Result<PathStat, EngineError> {
         let url = format!(
             "/containers/{}/archive{}",
@@ -43,7 +43,7 @@ impl Engine {
             query([("path", path)])
         );
         let headers = match self.http.head(&url, self.deadline).await {
-            // The answer to a HEAD has no body that could say what is missing.
+            // A HEAD response has no body, so the engine's message is unavailable.
             Err(EngineError::NotFound { .. }) => {
                 return Err(EngineError::NotFound {
                     message: format!("there is no \"{path}\" in the container \"{container}\""),
@@ -77,7 +77,7 @@ impl Engine {
         })
     }
 
-    /// Files and folders at `path` inside a container, running or not, as a tar stream.
+    /// Streams `path` from a running or stopped container as a tar archive.
     pub async fn archive_stream(
         &self,
         container: &str,
@@ -94,8 +94,8 @@ impl Engine {
             .map(move |part| part.map_err(|error| engine.fault_of("archive", error))))
     }
 
-    /// Reads `path` (a file or a folder with all in it) out of a container, running or not,
-    /// into memory: at most `limit_bytes` of tar.
+    /// Reads a file or directory tree from a running or stopped container into memory. Fails if the
+    /// tar archive exceeds `limit_bytes`.
     pub async fn read_archive(
         &self,
         container: &str,
@@ -123,8 +123,7 @@ impl Engine {
         self.within("archive", self.deadline, work).await
     }
 
-    /// The same with a tar of any length, of which only a part is in memory at a time; the call has
-    /// `deadline` for all of it.
+    /// Streams a tar archive into the directory `path`. `deadline` covers the whole upload.
     pub async fn put_archive_stream(
         &self,
         container: &str,
@@ -146,7 +145,7 @@ impl Engine {
         done.map_err(|error| self.fault_of("archive", error))
     }
 
-    /// Unpacks `tar` into the folder `path` of a container, running or not.
+    /// Unpacks `tar` into the directory `path` of a running or stopped container.
     pub async fn put_archive(
         &self,
         container: &str,

@@ -6,9 +6,8 @@ use serde_json::{Value, json};
 use super::engine::{query, segment};
 use super::{Engine, EngineError};
 
-/// Networks and volumes, and what has a label.
 impl Engine {
-    /// Makes a bridge network.
+    /// Creates a bridge network.
     pub async fn create_network(&self, name: &str, label: (&str, &str)) -> Result<(), EngineError> {
         let body = json!({
             "Name": name,
@@ -19,7 +18,7 @@ impl Engine {
         self.post_json("/networks/create", &body).await.map(drop)
     }
 
-    /// Removes a network; one that is gone already is fine.
+    /// Removes a network if it exists.
     pub async fn remove_network(&self, network: &str) -> Result<(), EngineError> {
         gone(
             self.delete(&format!("/networks/{}", segment(network)))
@@ -27,27 +26,27 @@ impl Engine {
         )
     }
 
-    /// Makes a volume of the local driver.
+    /// Creates a volume with the local driver.
     pub async fn create_volume(&self, name: &str, label: (&str, &str)) -> Result<(), EngineError> {
         let body = json!({ "Name": name, "Driver": "local", "Labels": { label.0: label.1 } });
         self.post_json("/volumes/create", &body).await.map(drop)
     }
 
-    /// Removes a volume; one that is gone already is fine.
+    /// Removes a volume if it exists.
     pub async fn remove_volume(&self, volume: &str) -> Result<(), EngineError> {
         gone(self.delete(&format!("/volumes/{}", segment(volume))).await)
     }
 
-    /// The networks that have a label (`key` or `key=value`), as the engine lists them.
+    /// Lists the networks that have a label, given as `key` or `key=value`.
     pub async fn networks_with(&self, label: &str) -> Result<Vec<Value>, EngineError> {
         let found = self.labelled("/networks", label).await?;
         Ok(found.as_array().cloned().unwrap_or_default())
     }
 
-    /// The volumes that have a label (`key` or `key=value`), as the engine lists them.
+    /// Lists the volumes that have a label, given as `key` or `key=value`.
     pub async fn volumes_with(&self, label: &str) -> Result<Vec<Value>, EngineError> {
         let found = self.labelled("/volumes", label).await?;
-        // An engine without volumes says null.
+        // An engine without volumes returns null.
         Ok(found["Volumes"].as_array().cloned().unwrap_or_default())
     }
 

@@ -5,17 +5,17 @@ use serde_json::{Value, json};
 use super::engine::{query, segment};
 use super::{Engine, EngineError};
 
-/// Which containers to list; the engine combines different keys with AND.
+/// Selects the containers to list. The engine combines different keys with AND.
 #[derive(Debug, Clone, Default)]
 pub struct ListFilter {
-    /// Stopped ones too.
+    /// Includes stopped containers.
     pub all: bool,
     /// The engine's filters, such as `("label", "app=etcd")` or `("name", "^/web$")`.
     pub filters: Vec<(String, String)>,
 }
 
 impl Engine {
-    /// `GET /containers/json`: one object a container, as `docker ps` has it.
+    /// Lists containers as `docker ps` does, with one JSON object for each.
     pub async fn list_containers(&self, filter: &ListFilter) -> Result<Vec<Value>, EngineError> {
         let mut filters = serde_json::Map::new();
         for (key, value) in &filter.filters {
@@ -39,16 +39,15 @@ impl Engine {
         }
     }
 
-    /// The raw `docker inspect` object of a container, by name or ID.
-    ///
-    /// Nothing is lost or filled in, unlike in any typed form of it.
+    /// Returns a container's `docker inspect` object by name or ID. It stays raw JSON because a
+    /// typed form would drop or add fields.
     pub async fn inspect_container(&self, container: &str) -> Result<Value, EngineError> {
         let path = inspect_path(container)?;
         self.object(&path).await
     }
 
-    /// The same by nothing but its name. An engine takes the beginning of an ID for a name that is not
-    /// there, and `db` or `cafe` is the beginning of many.
+    /// Inspects a container by its exact name. The engine's own lookup falls back to ID prefixes,
+    /// which names such as `db` or `cafe` can match.
     pub async fn inspect_named(&self, name: &str) -> Result<Value, EngineError> {
         let filter = ListFilter {
             all: true,
@@ -63,21 +62,21 @@ impl Engine {
         }
     }
 
-    /// The raw `docker image inspect` object, by ID (with `sha256:`) or reference.
+    /// Returns the raw `docker image inspect` object for a reference or a `sha256:` ID.
     pub async fn inspect_image(&self, image: &str) -> Result<Value, EngineError> {
-        // A reference keeps its slashes: the engine's route takes the rest of the path.
+        // Slashes stay unescaped, because the engine's route matches the rest of the path.
         let image: Vec<String> = image.split('/').map(segment).collect();
         self.object(&format!("/images/{}/json", image.join("/")))
             .await
     }
 
-    /// The raw `docker network inspect` object, by name or ID.
+    /// Returns the raw `docker network inspect` object for a name or ID.
     pub async fn inspect_network(&self, network: &str) -> Result<Value, EngineError> {
         self.object(&format!("/networks/{}", segment(network)))
             .await
     }
 
-    /// What a container changed in its own file system: `docker diff`. Volumes are not of it.
+    /// Lists the changes to a container's file system, as `docker diff` does. Volumes are excluded.
     pub async fn changed_files(&self, container: &str) -> Result<Value, EngineError> {
         self.get_json(&format!("/containers/{}/changes", segment(container)))
             .await
@@ -94,11 +93,10 @@ impl Engine {
     }
 }
 
-/// The path of a container's inspect call.
 pub(super) fn inspect_path(container: &str) -> Result<String, EngineError> {
     let name = container.strip_prefix('/').unwrap_or(container);
     let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
-    // No container has such a name, and "..", "/" or nothing would be another call.
+    // No container has such a name, and "..", "/" or "" would address a different API route.
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(known) {
         return Err(EngineError::NotFound {
             message: format!("No such container: {container:?}"),
@@ -107,7 +105,7 @@ pub(super) fn inspect_path(container: &str) -> Result<String, EngineError> {
     Ok(format!("/containers/{name}/json"))
 }
 
-/// The ID of the listed container with this name. A link to it gives it others, with a second slash.
+/// Finds a container's ID by name. Aliases from links contain a second slash and do not match.
 fn id_of<'a>(list: &'a [Value], name: &str) -> Option<&'a str> {
     let is_named = |container: &&Value| {
         let names = container.get("Names").and_then(Value::as_array);

@@ -7,18 +7,15 @@ use sha2::{Digest as _, Sha256};
 
 use super::{DockerHost, EngineError};
 
-/// A docker context: a named engine stored in docker's configuration folder.
+/// A named engine in Docker's configuration directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Context {
-    /// The context's name.
     pub name: String,
-    /// Its engine.
     pub host: DockerHost,
-    /// Its TLS settings; `None` where it has none.
     pub tls: Option<TlsMaterial>,
 }
 
-/// The folder that docker keeps a context's files in: the SHA-256 of its name
+/// Returns the name of a context's directory, which is the SHA-256 of the context's name
 /// (docker/cli `cli/context/store/store.go`).
 fn context_id(name: &str) -> String {
     Sha256::digest(name.as_bytes())
@@ -27,7 +24,6 @@ fn context_id(name: &str) -> String {
         .collect()
 }
 
-/// Loads the context `name` from docker's configuration folder.
 pub fn load_context(config_dir: &Path, name: &str) -> Result<Context, EngineError> {
     let id = context_id(name);
     let meta = config_dir.join("contexts/meta").join(&id).join("meta.json");
@@ -58,7 +54,7 @@ fn unusable(path: &Path, why: &str) -> EngineError {
     }
 }
 
-/// The engine's address and `SkipTLSVerify` of a `meta.json`.
+/// Returns the engine's address and `SkipTLSVerify` from a `meta.json`.
 fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
     let value: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let endpoint = value
@@ -80,7 +76,7 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
     Ok((host, skip))
 }
 
-/// docker uses TLS for a context that has a TLS file or skips the check, else none.
+/// Docker uses TLS only if the context has a TLS file or skips verification.
 fn load_tls(folder: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
     let load = |role: &'static str, name: &str| -> Result<Option<Pem>, EngineError> {
         let path: PathBuf = folder.join(name);

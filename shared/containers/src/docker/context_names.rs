@@ -5,7 +5,8 @@ use std::fs;
 
 use super::Environment;
 
-/// The names of docker's stored contexts, `default` included; for completion, hence without errors.
+/// Lists Docker's contexts, including `default`. Ignores errors, because it serves shell
+/// completion.
 pub fn context_names(environment: &Environment) -> Vec<String> {
     let folder = environment
         .docker_config

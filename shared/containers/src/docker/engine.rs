@@ -12,13 +12,13 @@ use super::connect::{Connector, TunnelStream};
 use super::http::Http;
 use super::{Endpoint, EngineError};
 
-/// How long a call may take unless the caller says otherwise.
+/// The default timeout of one call.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(60);
 
-/// How long making a connection may take unless the caller says otherwise: docker's own bound for ssh.
+/// The default connection timeout, which is the one that the docker CLI uses for ssh.
 const CONNECTING: Duration = Duration::from_secs(30);
 
-/// A Docker engine. Clones share connections; nothing is opened before the first call.
+/// A client of one Docker engine. It connects on the first call, and clones share connections.
 #[derive(Clone)]
 pub struct Engine {
     pub(super) http: Http,
@@ -26,27 +26,27 @@ pub struct Engine {
     version: Arc<OnceCell<ApiVersion>>,
 }
 
-/// An engine's JSON answer as it came.
+/// An engine's unmodified JSON response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reply {
     /// HTTP status (2xx or 304).
     pub status: u16,
-    /// The newest API version that the engine speaks (header `Api-Version`).
+    /// The newest API version that the engine supports, from the `Api-Version` header.
     pub api_version: Option<ApiVersion>,
     /// The header `Server`, such as `Docker/20.10.24+dfsg1 (linux)`.
     pub server: Option<String>,
-    /// The body; null where it was empty.
+    /// The body, or null if it was empty.
     pub json: Value,
 }
 
 impl Engine {
-    /// An engine at `endpoint`. Fails only where the address or its certificates are unusable.
+    /// Creates a client. Fails only if the address or its certificates are invalid.
     pub fn new(endpoint: &Endpoint) -> Result<Self, EngineError> {
         Self::connecting_within(endpoint, CONNECTING)
     }
 
-    /// The same with another bound for making a connection, a login by ssh included. It comes on top of
-    /// the bound for each call.
+    /// Creates a client with a custom connection timeout. That timeout includes an ssh login, and
+    /// is separate from the timeout of each call.
     pub fn connecting_within(endpoint: &Endpoint, limit: Duration) -> Result<Self, EngineError> {
         let http = Http::new(endpoint, limit)?;
         Ok(Self {
@@ -56,7 +56,7 @@ impl Engine {
         })
     }
 
-    /// An engine called `name`, to which `open` makes the connections.
+    /// Creates a client that calls `open` for each connection. `name` appears in messages.
     pub fn through<F>(name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = std::io::Result<Box<dyn TunnelStream>>> + Send + 'static,
@@ -69,7 +69,7 @@ impl Engine {
         }
     }
 
-    /// The same engine with another bound for each call.
+    /// Sets the timeout of each call.
     #[must_use]
     pub fn with_deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
@@ -81,9 +81,8 @@ impl Engine {
         self.http.name()
     }
 
-    /// One JSON call; `path` begins with a slash and is already escaped ([`segment`]).
-    ///
-    /// Without a version in `path` the engine answers in the newest API it speaks.
+    /// Makes a JSON call. `path` must start with a slash and be escaped with [`segment`]. If it has
+    /// no version, the engine responds in its newest API.
     pub async fn call(
         &self,
         method: Method,
@@ -93,35 +92,31 @@ impl Engine {
         self.http.json(method, path, body, self.deadline).await
     }
 
-    /// `GET path` as raw JSON: nothing lost, nulls kept.
     pub async fn get_json(&self, path: &str) -> Result<Value, EngineError> {
         self.call(Method::GET, path, None)
             .await
             .map(|reply| reply.json)
     }
 
-    /// `POST path` with a JSON body.
     pub async fn post_json(&self, path: &str, body: &Value) -> Result<Value, EngineError> {
         self.call(Method::POST, path, Some(body))
             .await
             .map(|reply| reply.json)
     }
 
-    /// `POST path` without a body.
     pub async fn post(&self, path: &str) -> Result<Value, EngineError> {
         self.call(Method::POST, path, None)
             .await
             .map(|reply| reply.json)
     }
 
-    /// `DELETE path`.
     pub async fn delete(&self, path: &str) -> Result<Value, EngineError> {
         self.call(Method::DELETE, path, None)
             .await
             .map(|reply| reply.json)
     }
 
-    /// The newest API version that the engine speaks; asked once.
+    /// Returns the newest API version that the engine supports. The result is cached.
     pub async fn api_version(&self) -> Result<ApiVersion, EngineError> {
         self.version
             .get_or_try_init(async || {
@@ -135,12 +130,12 @@ impl Engine {
             .copied()
     }
 
-    /// `docker info`: defaults of the engine, root folder, cgroup version.
+    /// Returns `docker info`, which includes the defaults, root directory and cgroup version.
     pub async fn info(&self) -> Result<Value, EngineError> {
         self.get_json("/info").await
     }
 
-    /// `docker version`'s server part.
+    /// Returns the server part of `docker version`.
     pub async fn version(&self) -> Result<Value, EngineError> {
         self.get_json("/version").await
     }
@@ -153,7 +148,7 @@ pub fn segment(text: &str) -> String {
         .replace('+', "%20")
 }
 
-/// Builds a query string from pairs, with the question mark; empty without pairs.
+/// Builds a query string with its leading question mark, or an empty string if there are no pairs.
 pub fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut text = url::form_urlencoded::Serializer::new(String::new());
     for (key, value) in pairs {

@@ -3,156 +3,107 @@
 use base::error::{Explain, Kind};
 use net::TlsError;
 
-/// What can go wrong between a program and a Docker engine, in words for its user.
+/// A failure to select, reach or call a Docker engine.
 ///
-/// `host` is always the engine's address as given (`unix:///var/run/docker.sock`).
+/// `host` is the engine's address, such as `unix:///var/run/docker.sock`. `what` names the call,
+/// and `message` is the engine's own text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
-    /// The address of an engine cannot be understood.
     #[error("\"{value}\" is not the address of a docker engine: {why}")]
     BadHost {
-        /// What was given.
         value: String,
-        /// What is wrong with it.
         why: String,
     },
-    /// Options that cannot be used together.
     #[error("{first} and {second} cannot be used together")]
     Conflict {
-        /// One option.
         first: &'static str,
-        /// The other.
         second: &'static str,
     },
-    /// No docker context of this name is stored.
     #[error("there is no docker context \"{name}\" in \"{folder}\"")]
     NoContext {
-        /// The context's name.
         name: String,
-        /// docker's configuration folder.
         folder: String,
     },
-    /// A configuration or context file cannot be used.
     #[error("cannot use the docker configuration file \"{path}\": {why}")]
     ConfigFile {
-        /// The file.
         path: String,
-        /// What is wrong.
         why: String,
     },
-    /// Certificate files cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The engine's socket does not exist.
     #[error("there is no docker engine at \"{host}\": the socket does not exist")]
     SocketMissing {
-        /// The engine's address.
         host: String,
     },
-    /// The system does not let this user open the socket.
     #[error("no permission to use the docker engine at \"{host}\"")]
     PermissionDenied {
-        /// The engine's address.
         host: String,
     },
-    /// Nothing listens there.
     #[error("the docker engine at \"{host}\" does not accept connections")]
     Refused {
-        /// The engine's address.
         host: String,
     },
-    /// Nothing came back in time. The engine's state is unknown.
+    /// The call may or may not have taken effect.
     #[error("the docker engine at \"{host}\" did not respond within {seconds} s ({what})")]
     TimedOut {
-        /// The engine's address.
         host: String,
-        /// The call.
         what: String,
-        /// The deadline.
         seconds: u64,
     },
     /// ssh could not reach the host, or docker could not be run there.
     #[error("cannot reach the docker engine at \"{host}\" through ssh: {stderr}")]
     Ssh {
-        /// The engine's address.
         host: String,
-        /// What ssh said, in one line.
         stderr: String,
     },
-    /// A transport that this system does not have.
     #[error("\"{host}\" cannot be used on this system: {why}")]
     Unsupported {
-        /// The engine's address.
         host: String,
-        /// Why not.
         why: &'static str,
     },
-    /// The TLS handshake failed.
     #[error("cannot establish a TLS connection to the docker engine at \"{host}\": {why}")]
     TlsHandshake {
-        /// The engine's address.
         host: String,
-        /// What rustls says.
         why: String,
     },
-    /// The connection broke or could not be made for another reason.
     #[error("the connection to the docker engine at \"{host}\" failed: {why}")]
     Connection {
-        /// The engine's address.
         host: String,
-        /// The reason.
         why: String,
     },
-    /// What answers there is no docker engine.
     #[error("the server at \"{host}\" is not a docker engine: {why}")]
     NotAnEngine {
-        /// The engine's address.
         host: String,
-        /// What was seen.
         why: String,
     },
-    /// The engine does not know the thing (404).
+    /// HTTP status 404.
     #[error("{message}")]
     NotFound {
-        /// The engine's message, which names the thing.
         message: String,
     },
-    /// The engine declines because of the thing's state or name (409).
+    /// HTTP status 409: the object's state or name conflicts with the request.
     #[error("the docker engine rejected the request: {message}")]
     InConflict {
-        /// The engine's message.
         message: String,
     },
-    /// The engine is too old or too new for the call.
     #[error("the docker engine does not support the required API version: {message}")]
     ApiVersion {
-        /// The engine's message.
         message: String,
     },
-    /// Another error status.
     #[error("the docker engine returned status {status} for {what}: {message}")]
     Api {
-        /// HTTP status.
         status: u16,
-        /// The call.
         what: String,
-        /// The engine's message.
         message: String,
     },
-    /// The answer is not what the API promises.
     #[error("cannot parse the docker engine's response to {what}: {why}")]
     BadAnswer {
-        /// The call.
         what: String,
-        /// What is wrong.
         why: String,
     },
-    /// More data than the caller wanted to hold.
     #[error("{what} is larger than {limit_bytes} bytes")]
     TooLarge {
-        /// What was read.
         what: String,
-        /// The caller's bound.
         limit_bytes: u64,
     },
 }
@@ -211,7 +162,7 @@ impl Explain for EngineError {
     }
 }
 
-/// The address without the path of a socket, as ssh itself takes it.
+/// Strips the socket path from an address, so that ssh accepts it.
 fn login(host: &str) -> &str {
     let begin = host.find("://").map_or(0, |at| at + 3);
     let end = host

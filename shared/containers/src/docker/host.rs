@@ -10,38 +10,34 @@ use super::EngineError;
 pub enum DockerHost {
     /// `unix:///path`.
     Unix {
-        /// The socket's path.
         path: PathBuf,
     },
     /// `npipe:////./pipe/name`, on Windows.
     NamedPipe {
-        /// The pipe's path.
         path: PathBuf,
     },
-    /// `tcp://host:port`, `http://host:port`; TLS is decided beside it.
+    /// `tcp://host:port` or `http://host:port`. TLS is configured separately.
     Tcp {
-        /// Host name or address, IPv6 without brackets.
+        /// An IPv6 address is stored without brackets.
         host: String,
-        /// Port; 2375, or 2376 with TLS, where none is given.
+        /// Defaults to 2375, or 2376 with TLS.
         port: Option<u16>,
         /// `https://` was given.
         https: bool,
     },
-    /// `ssh://[user@]host[:port][/path]`.
+    /// `ssh://[user@]host[:port][/path]`. Omitted parts use the defaults of ssh and docker.
     Ssh {
-        /// The login name; without one ssh's own choice.
         user: Option<String>,
-        /// Host name, or an alias of ssh's configuration.
+        /// A host name, or an alias from the ssh configuration.
         host: String,
-        /// Port; without one ssh's own choice.
         port: Option<u16>,
-        /// The engine's socket on that host; without one docker's own choice there.
+        /// The engine's socket on the remote host.
         path: Option<String>,
     },
 }
 
 impl DockerHost {
-    /// The engine that docker uses where nothing is said.
+    /// Returns the docker CLI's default address.
     pub fn default_local() -> Self {
         if cfg!(windows) {
             return Self::NamedPipe {
@@ -53,7 +49,7 @@ impl DockerHost {
         }
     }
 
-    /// Parses an address. A bare `host:port` is `tcp://`, as docker's `--host` has it.
+    /// Parses an address. As in docker's `--host`, a bare `host:port` means `tcp://`.
     pub fn parse(value: &str) -> Result<Self, EngineError> {
         let bad = |why: &str| EngineError::BadHost {
             value: without_password(value),
@@ -98,7 +94,7 @@ impl DockerHost {
     }
 }
 
-/// The address as given, but for a password in it.
+/// Masks the password in an address.
 fn without_password(value: &str) -> String {
     let at = value.find("://").map_or(0, |at| at + 3);
     let (scheme, rest) = value.split_at(at);

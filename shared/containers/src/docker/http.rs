@@ -14,17 +14,17 @@ use serde_json::Value;
 use super::connect::{Connector, Fault};
 use super::{ApiVersion, Endpoint, EngineError, Reply};
 
-/// No JSON answer of an engine is larger: 500 containers with long environments are a few MB.
+/// Far above any real response: 500 containers with long environments take a few MB.
 const JSON_LIMIT_BYTES: u64 = 256 << 20;
 
-/// HTTP/1 over the connector, with the connections kept for the next call.
+/// An HTTP/1 client with a connection pool.
 #[derive(Clone)]
 pub(super) struct Http {
     connector: Connector,
     client: Client<Connector, bollard_body::Body>,
 }
 
-/// bollard names its body type only inside its request type.
+/// Repeats bollard's request body type, which bollard does not export.
 mod bollard_body {
     pub(super) type Body = http_body_util::Either<http_body_util::Full<bytes::Bytes>, BoxedStream>;
     pub(super) type BoxedStream = http_body_util::StreamBody<
@@ -51,17 +51,15 @@ impl Http {
         Self { connector, client }
     }
 
-    /// The engine's address.
     pub(super) fn name(&self) -> &str {
         self.connector.name()
     }
 
-    /// How long making a connection may take.
     pub(super) fn connecting(&self) -> Duration {
         self.connector.allowed()
     }
 
-    /// A whole request; the answer's body is not read yet.
+    /// Sends a request and returns the response with its body unread.
     pub(super) async fn send(
         &self,
         request: BollardRequest,
@@ -72,7 +70,7 @@ impl Http {
             .map_err(|error| self.translate(&error))
     }
 
-    /// The API version in the headers of `/_ping`, which costs the engine nothing.
+    /// Reads the API version from `/_ping`, the engine's cheapest call.
     pub(super) async fn ping(&self, deadline: Duration) -> Result<Option<ApiVersion>, EngineError> {
         let headers = self.headers(Method::GET, "/_ping", deadline).await?;
         Ok(header(&headers, "api-version")
@@ -80,7 +78,6 @@ impl Http {
             .and_then(ApiVersion::parse))
     }
 
-    /// The headers of a `HEAD` call.
     pub(super) async fn head(
         &self,
         path: &str,
@@ -103,7 +100,7 @@ impl Http {
             let bytes = self.collect(body, &what).await?;
             match parts.status.as_u16() {
                 200..=299 => Ok(parts.headers),
-                // A HEAD has no body that could say what is missing.
+                // A HEAD response has no body, so the engine's message is unavailable.
                 404 if is_head => Err(EngineError::NotFound {
                     message: format!("not found: {path}"),
                 }),
@@ -113,7 +110,7 @@ impl Http {
         self.bounded(&what, deadline, work).await
     }
 
-    /// Bounds `work` in time; the connections that it needs have a bound of their own.
+    /// Runs `work` with a timeout that excludes the time spent connecting.
     pub(super) async fn bounded<T>(
         &self,
         what: &str,
@@ -131,7 +128,7 @@ impl Http {
         }
     }
 
-    /// One JSON call within `deadline`: an error status becomes its typed error.
+    /// Makes a JSON call, and converts an error status to an [`EngineError`].
     pub(super) async fn json(
         &self,
         method: Method,
@@ -220,7 +217,7 @@ impl Http {
         }
     }
 
-    /// The typed error of an error status with the engine's own message.
+    /// Converts an error response, keeping the engine's message.
     pub(super) fn status_error(&self, status: u16, what: &str, body: &[u8]) -> EngineError {
         let message = serde_json::from_slice::<Value>(body)
             .ok()
@@ -238,7 +235,7 @@ impl Http {
         typed_status(status, what, message)
     }
 
-    /// Finds the typed error inside what hyper wraps around it.
+    /// Extracts the [`EngineError`] from hyper's chain of errors, or else classifies the chain.
     pub(super) fn translate(&self, error: &(dyn std::error::Error + 'static)) -> EngineError {
         let mut last = error.to_string();
         let mut current = Some(error);
@@ -274,11 +271,10 @@ impl Http {
     }
 }
 
-/// What an HTTP error status of an engine means.
 pub(super) fn typed_status(status: u16, what: &str, message: String) -> EngineError {
     match status {
         404 => EngineError::NotFound { message },
-        // podman, of a container that goes away meanwhile.
+        // Podman returns this for a container that is removed during the call.
         500 if message.ends_with("no such container") => EngineError::NotFound { message },
         409 => EngineError::InConflict { message },
         400 if message.contains("client version") => EngineError::ApiVersion { message },

@@ -12,26 +12,23 @@ use serde_json::{Value, json};
 use super::engine::{query, segment};
 use super::{Engine, EngineError};
 
-/// A container that was just made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Created {
-    /// Its ID.
     pub id: String,
-    /// What the engine warned of, such as a limit that the kernel does not have.
+    /// The engine's warnings, for example about a limit that the kernel does not support.
     pub warnings: Vec<String>,
 }
 
-/// How a container ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExitState {
-    /// Exit code of its first process.
+    /// The exit code of the container's main process.
     pub code: i64,
-    /// The engine's own complaint; empty where there is none.
+    /// The engine's error message, or an empty string.
     pub error: String,
 }
 
 impl Engine {
-    /// `POST /containers/create` with `request` exactly as it stands (nulls are kept).
+    /// Creates a container from `request`, which is sent unchanged, including its nulls.
     pub async fn create_container(
         &self,
         name: Option<&str>,
@@ -40,8 +37,8 @@ impl Engine {
         self.create_container_for(None, name, request).await
     }
 
-    /// [`Engine::create_container`] from the image of a platform (`linux/arm64`), which may not be
-    /// the engine's own.
+    /// Creates a container for a platform, such as `linux/arm64`, that may differ from the
+    /// engine's.
     pub async fn create_container_for(
         &self,
         platform: Option<&str>,
@@ -69,21 +66,21 @@ impl Engine {
         })
     }
 
-    /// Starts a container; one that runs already is left alone.
+    /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
         let docker = self.typed(self.deadline).await?;
         let done = docker.start_container(&segment(container), None).await;
         done.map_err(|error| self.fault_of("start", error))
     }
 
-    /// Stops a container: its stop signal, then after `grace` a kill. One that is stopped already
-    /// is left alone. Without `grace` the container's own stop timeout counts, or the engine's.
+    /// Sends a running container its stop signal, and kills it after `grace`. The default is the
+    /// container's stop timeout, or else the engine's.
     pub async fn stop_container(
         &self,
         container: &str,
         grace: Option<Duration>,
     ) -> Result<(), EngineError> {
-        // The engine answers only when the container is down.
+        // The engine responds only after the container has stopped.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
         let docker = self.typed(wait + self.deadline).await?;
         let mut options = StopContainerOptionsBuilder::default();
@@ -96,7 +93,6 @@ impl Engine {
         done.map_err(|error| self.fault_of("stop", error))
     }
 
-    /// Renames a container.
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
         let docker = self.typed(self.deadline).await?;
         let options = RenameContainerOptionsBuilder::default().name(name).build();
@@ -104,7 +100,8 @@ impl Engine {
         done.map_err(|error| self.fault_of("rename", error))
     }
 
-    /// Removes a container; `volumes` takes its anonymous volumes along, `force` kills it first.
+    /// Removes a container. `volumes` also removes its anonymous volumes, and `force` kills it
+    /// first.
     pub async fn remove_container(
         &self,
         container: &str,
@@ -122,7 +119,7 @@ impl Engine {
         done.map_err(|error| self.fault_of("remove", error))
     }
 
-    /// Waits until a container is not running (or, with `removed`, is gone), at most `deadline`.
+    /// Waits until a container has stopped or, with `removed`, has been removed.
     pub async fn wait_container(
         &self,
         container: &str,
@@ -148,7 +145,7 @@ impl Engine {
                         error,
                     })
                 }
-                // bollard makes an error of every exit code but 0.
+                // bollard reports every non-zero exit code as an error.
                 Some(Err(bollard::errors::Error::DockerContainerWaitError { error, code })) => {
                     Ok(ExitState { code, error })
                 }
@@ -162,8 +159,7 @@ impl Engine {
         self.within("wait", deadline, work).await
     }
 
-    /// Sets a container's restart policy (`no`, `always`, `unless-stopped`, `on-failure`) and
-    /// touches nothing else of it.
+    /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.
     pub async fn set_restart_policy(
         &self,
         container: &str,

@@ -7,32 +7,29 @@ use jiff::Timestamp;
 
 use super::{Engine, EngineError};
 
-/// Where a line was written; with a terminal everything is `Stdout`.
+/// The stream that a line was written to. A container with a terminal has only `Stdout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogStream {
-    /// Standard output.
     Stdout,
-    /// Standard error.
     Stderr,
 }
 
 /// One line of a container's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
-    /// When the engine received it.
+    /// The time at which the engine received the line.
     pub time: Option<Timestamp>,
-    /// Where it was written.
     pub stream: LogStream,
-    /// The line without its end; bytes that are not UTF-8 are replaced.
+    /// The line without its terminator. Invalid UTF-8 is replaced.
     pub text: String,
 }
 
-/// More than any tail needs; a line can be as long as its program likes.
+/// Limits memory use, because log lines can have any length.
 const LIMIT_BYTES: usize = 64 << 20;
 
 impl Engine {
-    /// The last `lines` lines of a container's log, not older than `since`.
-    /// Works for stopped containers; log drivers that cannot be read are the engine's error.
+    /// Returns the last `lines` log lines of a running or stopped container, omitting those before
+    /// `since`. Fails if the log driver does not support reading.
     pub async fn logs_tail(
         &self,
         container: &str,
@@ -73,11 +70,11 @@ impl Engine {
     }
 }
 
-/// Puts the engine's parts together: it cuts lines over 16 KiB into parts, each with its time.
+/// Joins lines over 16 KiB, which the engine splits into parts with a timestamp each.
 #[derive(Default)]
 struct Assembler {
     lines: Vec<LogLine>,
-    /// Whether the newest line of stdout and of stderr still goes on, by its index.
+    /// The indexes in `lines` of the unfinished lines of stdout and stderr.
     open: [Option<usize>; 2],
     bytes: usize,
 }

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The Docker Engine API: where an engine is, the connection to it, and calls on it.
+//! A client of the Docker Engine API.
 //!
-//! `resolve` finds the engine as the docker CLI does, `connect` opens byte streams to it, and
-//! [`Engine`] calls it: raw JSON where nothing may be lost, bollard for logs, archives and the
-//! life of containers.
+//! [`resolve()`] selects an engine as the docker CLI does, and [`Engine`] calls it. Inspect data
+//! stays raw JSON so that no field is lost. Logs, archives and lifecycle calls use bollard.
 
 mod api_version;
 mod archive;

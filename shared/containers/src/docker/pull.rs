@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 
 use super::{Engine, EngineError};
 
-/// An image of etcd is some 60 MB; a line that needs longer than this for it is no line.
+/// Enough to pull an etcd image of about 60 MB over a very slow connection.
 const DEADLINE: Duration = Duration::from_secs(1800);
 
 impl Engine {

@@ -7,49 +7,35 @@ use net::{Pem, TlsMaterial};
 use super::context::{Context, load_context};
 use super::{DockerHost, EngineError};
 
-/// What the user asked for on the command line.
+/// The docker CLI's flags that select an engine.
 #[derive(Debug, Clone, Default)]
 pub struct EngineOptions {
-    /// `-H`, `--host`.
     pub host: Option<String>,
-    /// `-c`, `--context`.
     pub context: Option<String>,
-    /// `--config`: docker's configuration folder.
     pub config_dir: Option<PathBuf>,
-    /// `--tls`: TLS without a check of the server.
+    /// `--tls`: use TLS without verifying the server.
     pub tls: bool,
-    /// `--tlsverify`: TLS with a check of the server.
+    /// `--tlsverify`: use TLS and verify the server.
     pub tls_verify: bool,
-    /// `--tlscacert`.
     pub tls_ca: Option<PathBuf>,
-    /// `--tlscert`.
     pub tls_cert: Option<PathBuf>,
-    /// `--tlskey`.
     pub tls_key: Option<PathBuf>,
 }
 
-/// The parts of the environment that name an engine. An empty variable is an unset one,
-/// as for docker.
+/// The environment variables that select an engine. As in docker, an empty variable counts as
+/// unset.
 #[derive(Debug, Clone, Default)]
 pub struct Environment {
-    /// `DOCKER_HOST`.
     pub docker_host: Option<String>,
-    /// `DOCKER_CONTEXT`.
     pub docker_context: Option<String>,
-    /// `DOCKER_CONFIG`.
     pub docker_config: Option<PathBuf>,
-    /// `DOCKER_CERT_PATH`.
     pub docker_cert_path: Option<PathBuf>,
-    /// `DOCKER_TLS` is set.
     pub docker_tls: bool,
-    /// `DOCKER_TLS_VERIFY` is set.
     pub docker_tls_verify: bool,
-    /// The home folder.
     pub home: Option<PathBuf>,
 }
 
 impl Environment {
-    /// Reads this process's environment.
     pub fn from_process() -> Self {
         let text = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let path = |name: &str| {
@@ -72,18 +58,15 @@ impl Environment {
 /// One engine and how to reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Its address.
     pub host: DockerHost,
-    /// TLS for a TCP address; `None` is plain TCP.
+    /// The TLS settings of a TCP address, or `None` for plain TCP.
     pub tls: Option<TlsMaterial>,
 }
 
-/// An engine and by what it was chosen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolved {
-    /// The engine.
     pub endpoint: Endpoint,
-    /// The context's name; `default` where an address was given or nothing was said.
+    /// The context's name, which is `default` unless a stored context was selected.
     pub context: String,
 }
 
@@ -105,7 +88,7 @@ pub fn resolve(
             second: "--context",
         });
     }
-    // The context "default" is DOCKER_HOST where that is set.
+    // The context "default" uses DOCKER_HOST if that is set.
     let host = match options.context.as_deref() {
         Some(name) if name != "default" => None,
         _ => options.host.as_ref().or(environment.docker_host.as_ref()),
@@ -150,14 +133,14 @@ pub fn resolve(
     }
 }
 
-/// `currentContext` of `config.json`; a missing file has none.
+/// Reads `currentContext` from `config.json`, if the file exists.
 fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
     let path = config_dir.join("config.json");
     let unusable = |why: String| EngineError::ConfigFile {
         path: path.display().to_string(),
         why,
     };
-    // A file that cannot be read says nothing about an engine: docker warns and goes on.
+    // The docker CLI also continues if the file is unreadable.
     let Ok(text) = std::fs::read_to_string(&path) else {
         return Ok(None);
     };
@@ -173,8 +156,8 @@ fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
     Ok(Some(name.to_owned()).filter(|name| !name.is_empty()))
 }
 
-/// The CLI's rules for `--tls…` and `DOCKER_TLS_VERIFY` (docker/cli `cli/flags/options.go`):
-/// a certificate and key that were not named are used only where they exist.
+/// Applies the CLI's rules for `--tls…` and `DOCKER_TLS_VERIFY` (docker/cli
+/// `cli/flags/options.go`). The default certificate and key files are optional.
 fn tls_of_options(
     options: &EngineOptions,
     environment: &Environment,

@@ -9,21 +9,21 @@ use serde_json::{Map, Value};
 use super::{ApiVersion, Engine, EngineError, ListFilter, Reply};
 use crate::inspect::{EngineFacts, Source, names_image, referred_ids};
 
-/// Calls at the same time: the engine serves them in parallel, ssh opens a channel for each.
+/// The number of concurrent calls. Over ssh, each needs its own channel.
 const PARALLEL: usize = 8;
 
-/// The newest API whose inspect tells a MAC address that was asked for from a generated one
-/// (`Config.MacAddress`, gone from 1.52).
+/// The newest API that distinguishes a requested MAC address from a generated one. API 1.52 removed
+/// `Config.MacAddress`.
 const INSPECT_API: ApiVersion = ApiVersion::new(1, 51);
 
 impl Engine {
-    /// All that is known of the containers named, in their order: raw inspect data, the images
-    /// they were really made from, the engine's defaults.
+    /// Fetches the inspect data, actual image and engine defaults of each container, in the given
+    /// order.
     pub async fn sources(&self, containers: &[String]) -> Result<Vec<Source>, EngineError> {
         self.sources_of(containers, false).await
     }
 
-    /// [`Engine::sources`] of every container there is. Those that go away meanwhile are left out.
+    /// Fetches every container, skipping those that are removed in the meantime.
     pub async fn all_sources(&self) -> Result<Vec<Source>, EngineError> {
         let filter = ListFilter {
             all: true,
@@ -60,7 +60,7 @@ impl Engine {
             let names = self.names_of(&replies).await?;
             Ok::<_, EngineError>((replies, images, names))
         };
-        // The engine takes its time for `info`: both at once.
+        // `info` is slow, so request it concurrently.
         let (found, info) = tokio::join!(inspects, self.info());
         let (replies, images, names) = found?;
         let info = info?;
@@ -90,7 +90,6 @@ impl Engine {
         Ok(sources)
     }
 
-    /// [`Engine::sources`] of one container.
     pub async fn source(&self, container: &str) -> Result<Source, EngineError> {
         let mut sources = self.sources(&[container.to_owned()]).await?;
         sources.pop().ok_or_else(|| EngineError::NotFound {
@@ -115,7 +114,7 @@ impl Engine {
         }
     }
 
-    /// The images by ID; `None` for one that is gone.
+    /// Fetches the containers' images by ID. A removed image maps to `None`.
     async fn images_of(
         &self,
         replies: &[Reply],
@@ -148,7 +147,7 @@ impl Engine {
                     let name = text(&container, "Name").trim_start_matches('/');
                     names.insert(id, Value::from(name));
                 }
-                // It is gone: its ID is all there is.
+                // A removed container can only be referred to by its ID.
                 Err(EngineError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -181,13 +180,14 @@ impl Engine {
     }
 }
 
-/// A network mode that may be a network's ID: engines before a first start show no other sign.
+/// Returns whether a network mode looks like a network ID. Nothing else shows this before the
+/// container's first start.
 fn is_id(mode: &str) -> bool {
     mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// What a command is made from, of an image and of a container: hundreds of them are held at once,
-/// and the rest (layers, logs of health checks, paths) is half of each.
+/// The fields needed to build a command. Dropping the others halves the memory used by each of
+/// possibly hundreds of containers.
 const OF_IMAGES: [&str; 4] = ["Id", "RepoTags", "RepoDigests", "Config"];
 const OF_CONTAINERS: [&str; 9] = [
     "Id",
@@ -201,7 +201,6 @@ const OF_CONTAINERS: [&str; 9] = [
     "State",
 ];
 
-/// `object` with these keys only.
 fn needed(mut object: Value, keys: &[&str]) -> Value {
     if let Some(map) = object.as_object_mut() {
         map.retain(|key, _| keys.contains(&key.as_str()));

@@ -2,38 +2,30 @@
 
 use std::io::{self, Cursor, Read as _};
 
-/// What an entry of an archive is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntryKind {
-    /// A file; its bytes are in the entry.
     File,
-    /// A folder.
     Folder,
-    /// A symbolic link with its target as stored.
     Symlink {
-        /// Where it leads.
         target: String,
     },
-    /// A device, a socket, a hard link: never read.
+    /// A device, socket or hard link, whose content is not read.
     Other,
 }
 
 /// One entry of an archive that was read out of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArchiveEntry {
-    /// Path as in the archive: it begins with the last part of the path that was asked for.
+    /// The path in the archive, which starts with the last component of the requested path.
     pub path: String,
-    /// What it is.
     pub kind: EntryKind,
     /// Permission bits.
     pub mode: u32,
-    /// Seconds since 1970 of the last change.
     pub changed_unix_seconds: u64,
-    /// The file's bytes; empty for all else.
+    /// The content of a file. Empty for other kinds.
     pub bytes: Vec<u8>,
 }
 
-/// Reads a whole tar.
 pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
     let mut archive = tar::Archive::new(Cursor::new(tar));
     let mut entries = Vec::new();

@@ -8,11 +8,11 @@ use bollard::{ClientVersion, Docker};
 use super::connect::Fault;
 use super::{Engine, EngineError, http};
 
-/// The newest API that bollard's types are made for.
+/// The newest API that bollard's types support.
 const BOLLARD_API: super::ApiVersion = super::ApiVersion::new(1, 53);
 
 impl Engine {
-    /// bollard over this engine's connections, with an API version that both sides speak.
+    /// Returns a bollard client that uses this engine's connections and a common API version.
     pub(super) async fn typed(&self, deadline: Duration) -> Result<Docker, EngineError> {
         let version = self.api_version().await?.min(BOLLARD_API);
         let version = ClientVersion {
@@ -28,13 +28,13 @@ impl Engine {
                     .map_err(|error| Error::from(std::io::Error::other(Fault(error))))
             }
         };
-        // bollard's clock does not stop while a connection is made.
+        // bollard's timeout includes the time spent connecting.
         let seconds = (deadline + self.http.connecting()).as_secs().max(1);
         Docker::connect_with_custom_transport(transport, Some("http://docker"), seconds, &version)
             .map_err(|error| self.fault_of("connecting", error))
     }
 
-    /// bollard's error as this crate's; `what` names the call.
+    /// Converts a bollard error. `what` names the call.
     pub(super) fn fault_of(&self, what: &str, error: Error) -> EngineError {
         match error {
             Error::DockerResponseServerError {
@@ -63,7 +63,7 @@ impl Engine {
         }
     }
 
-    /// Bounds the reading of a stream by the engine's deadline.
+    /// Runs `work`, such as reading a stream, with a timeout.
     pub(super) async fn within<T>(
         &self,
         what: &str,

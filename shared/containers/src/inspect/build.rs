@@ -3,7 +3,7 @@
 use super::options;
 use super::{EngineFacts, Request, RunSpec, ShellStyle, Verb, shell};
 
-/// The command that makes what `request` asks for. Everything it cannot say is in its losses.
+/// Converts a request to command-line options, and records in `losses` what they cannot express.
 pub fn run_spec(request: &Request, facts: &EngineFacts) -> RunSpec {
     let mut spec = RunSpec {
         name: request.name.clone(),
@@ -15,7 +15,7 @@ pub fn run_spec(request: &Request, facts: &EngineFacts) -> RunSpec {
     spec
 }
 
-/// The command on one line, for a person who types it: it leaves the shell free.
+/// Returns a one-line command that starts the container in the background.
 pub fn typed_command(request: &Request, facts: &EngineFacts) -> String {
     let mut spec = run_spec(request, facts);
     spec.fit(!spec.needs_script());

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/// Writes one CSV record as Go's `encoding/csv` reads it back, or says why it cannot.
-///
-/// docker's `--mount`, `--network` and `--gpus` take such records.
+/// Encodes one record for Go's `encoding/csv`, which parses `--mount`, `--network` and `--gpus`.
 pub(super) fn record<'a>(
     fields: impl IntoIterator<Item = &'a str>,
 ) -> Result<String, &'static str> {

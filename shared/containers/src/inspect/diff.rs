@@ -40,7 +40,7 @@ pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
         .collect()
 }
 
-/// Of two lists only the differing middle is shown: etcd's command has thirty words.
+/// Formats one difference. Lists show only the differing range, because etcd's command is long.
 fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
     let ends = match sides {
         [
@@ -51,7 +51,7 @@ fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
     };
     let [left, right] = sides
         .map(|(source, value)| {
-            // Masked before it is cut, because an earlier word can make a later one a secret.
+            // Mask before slicing, because an earlier word can mark a later one as a secret.
             let masked = match field {
                 "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value?),
                 _ => mask_field(field.trim_end_matches(AGAIN), value?),
@@ -71,7 +71,7 @@ fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
     format!("{}{index}: {left} -> {right}", visible(field))
 }
 
-/// How many items two lists share at their beginning and at their end; nothing where they share none.
+/// Returns the lengths of two lists' common prefix and suffix, or `None` if both are zero.
 fn common_ends(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
     let same = |(left, right): &(&Value, &Value)| left == right;
     let begin = left.iter().zip(right).take_while(same).count();
@@ -130,7 +130,7 @@ fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, Value>) {
             for entry in list.iter().map(text) {
                 let (key, value) = match entry.split_once('=') {
                     Some((key, value)) => (key, Value::from(value)),
-                    // Without a value it is not set at all.
+                    // A variable without a value is unset.
                     None => (entry, Value::Null),
                 };
                 let mut field = format!("{name}[{key}]");

@@ -7,15 +7,12 @@ use super::{InspectError, Request, Source, mask_text, visible};
 
 /// A container with the requested changes applied.
 pub struct EditedContainer {
-    /// What was asked for, with the changes.
     pub request: Request,
-    /// The container's data with the changes.
     pub source: Source,
-    /// What was changed.
     pub changed: Vec<Changed>,
 }
 
-/// Applies the changes. Pure.
+/// Applies `changes` to the inspect data and derives the create request.
 pub fn prepare(
     mut source: Source,
     changes: &Changes,
@@ -43,7 +40,7 @@ pub fn prepare(
 }
 
 impl EditedContainer {
-    /// How the container that the printed command creates would differ from `original`.
+    /// Describes how the container that the printed command creates would differ from `original`.
     pub fn differences_from(&self, original: &Source, fresh_volumes: bool) -> Vec<String> {
         let differences = diff(original, &self.source);
         let mut lines: Vec<String> = differences.iter().map(|one| one.line.clone()).collect();

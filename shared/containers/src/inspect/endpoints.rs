@@ -5,18 +5,19 @@ use serde_json::{Map, Value, json};
 use super::Source;
 use super::json::{at, int, is_empty, pairs, text, texts};
 
-/// A container's place in a network, as it was asked for.
+/// A container's requested attachment to a network.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Endpoint {
     /// The network as the request names it.
     pub network: String,
-    /// Its ID, which keeps its case on docker's command line.
+    /// The network's ID, which the docker CLI's lower-casing does not affect.
     pub network_id: String,
-    /// `Aliases`, `IPAMConfig`, `Links`, `DriverOpts`, `MacAddress`, `GwPriority` where given.
+    /// Those of `Aliases`, `IPAMConfig`, `Links`, `DriverOpts`, `MacAddress` and `GwPriority` that
+    /// are set.
     pub settings: Map<String, Value>,
 }
 
-/// A network that users made, as opposed to the modes of the engine.
+/// Returns whether `mode` names a user-defined network instead of a built-in mode.
 pub(super) fn is_user_defined(mode: &str) -> bool {
     !matches!(
         mode,
@@ -26,8 +27,8 @@ pub(super) fn is_user_defined(mode: &str) -> bool {
         && !mode.starts_with("ns:")
 }
 
-/// The endpoints that were asked for, that of the network mode first. Running state (addresses,
-/// generated MAC addresses, IDs) is left out.
+/// Returns the requested endpoints, starting with that of the network mode. Omits runtime state
+/// such as assigned addresses and endpoint IDs.
 pub(super) fn asked_for(source: &Source) -> Vec<Endpoint> {
     let container = &source.container;
     let mode = text(at(at(container, "HostConfig"), "NetworkMode"));
@@ -91,9 +92,8 @@ fn settings(source: &Source, endpoint: &Value, primary: bool) -> Map<String, Val
     settings
 }
 
-/// Aliases without those that the engine adds. Engines before API 1.44 add the short ID and then,
-/// where that is not it, the host name; later ones asked through an API before 1.45 add both
-/// anywhere, through 1.45 nothing.
+/// Returns the aliases that the user set. Engines before API 1.44 append the short ID and then the
+/// host name, if it differs. Later engines add both in any position, but only in APIs before 1.45.
 fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
     let short_id = text(at(container, "Id")).get(..12).unwrap_or_default();
     let mut aliases = texts(at(endpoint, "Aliases"));
@@ -110,10 +110,11 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
     aliases
 }
 
-/// A MAC address that was asked for. The engine shows a generated one in the same place: that of
-/// the first network also stands in `Config.MacAddress` where it was asked for, and a container
-/// that never ran has no generated one. podman has no endpoint IDs and keeps the address of one
-/// that ended: there only the state tells.
+/// Returns the requested MAC address, or an empty string.
+///
+/// The engine reports generated addresses in the same field, but only for a container that has run.
+/// A requested address of the first network also appears in `Config.MacAddress`. Podman has no
+/// endpoint IDs and keeps a stopped container's address, so its status is used instead.
 fn mac_address(source: &Source, endpoint: &Value, primary: bool) -> String {
     let container = &source.container;
     let asked = text(at(at(container, "Config"), "MacAddress"));
@@ -136,7 +137,7 @@ mod tests {
         let container = json!({ "Id": "0123456789abcdef", "Config": { "Hostname": "h" } });
         for (endpoint, asked) in [
             (json!({ "Aliases": ["a", "0123456789ab", "h"] }), vec!["a"]),
-            // Those of a user stand before the ID.
+            // The user's aliases precede the ID.
             (json!({ "Aliases": ["h", "0123456789ab"] }), vec!["h"]),
             (json!({ "Aliases": ["h", "a"] }), vec!["h", "a"]),
             (

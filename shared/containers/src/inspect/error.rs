@@ -2,31 +2,23 @@
 
 use base::error::{Explain, Kind};
 
-/// Why inspect data cannot be turned into a command.
+/// A failure to convert inspect data to a command. `origin` names the input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InspectError {
-    /// The text is no JSON, or not all of it.
     #[error("{origin} is not valid JSON: {why}")]
     NotJson {
-        /// Where the text came from.
         origin: String,
-        /// What the parser says.
         why: String,
     },
-    /// JSON, but not what `docker inspect` prints.
     #[error("{origin} is not the output of `docker inspect`: {why}")]
     NotInspect {
-        /// Where the text came from.
         origin: String,
-        /// What is missing.
         why: &'static str,
     },
-    /// The inspect data of an image where a container's was needed, or the other way round.
     #[error("{origin} is the inspect data of {what}")]
     WrongThing {
-        /// Where the text came from.
         origin: String,
-        /// `an image, not of a container`.
+        /// For example, `an image, not of a container`.
         what: &'static str,
     },
     /// The value is not quoted, because it may be a secret.
@@ -48,20 +40,15 @@ pub enum InspectError {
     Crictl { origin: String },
     #[error("container {name:?} has no image, so `docker run` cannot create it")]
     NoImage { name: String },
-    /// A change that matches nothing.
     #[error("nothing to change: {why}")]
     NoMatch {
-        /// What was looked for, and where.
         why: String,
-        /// What may help.
         hint: Option<String>,
     },
-    /// A change's text has no `=`, or an empty name.
     #[error("\"{value}\" is not {form}")]
     BadChange {
-        /// What was given.
         value: String,
-        /// `of the form NAME=VALUE`.
+        /// For example, `of the form NAME=VALUE`.
         form: &'static str,
     },
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Lenient reading of raw JSON: a missing key is null, a wrong type is empty.
+//! Reads raw JSON leniently. A missing key gives null, and a wrong type gives an empty value.
 
 use serde_json::{Map, Value};
 
@@ -16,22 +16,18 @@ pub(super) fn of<'a>(map: &'a Map<String, Value>, key: &str) -> &'a Value {
     map.get(key).unwrap_or(&NULL)
 }
 
-/// A string, or empty.
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// A whole number, or 0.
 pub(super) fn int(value: &Value) -> i64 {
     value.as_i64().unwrap_or_default()
 }
 
-/// A boolean, or false.
 pub(super) fn flag(value: &Value) -> bool {
     value.as_bool().unwrap_or_default()
 }
 
-/// The elements of an array, or nothing.
 pub(super) fn list(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
@@ -53,7 +49,7 @@ pub(super) fn pairs(value: &Value) -> Vec<(&str, &Value)> {
     pairs
 }
 
-/// The engine's zero values: what a client that says nothing gets.
+/// Returns whether a value is a Go zero value, which the engine stores for an omitted setting.
 pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 use super::json::{at, int, is_empty, of, text, texts};
 use super::{Request, Source, mask_field};
 
-/// The fields in which a container is not what `sent` asked for. What image, engine and running
-/// state add is no difference, nor are null and empty ones, which the engine treats the same.
+/// Lists the fields in which a container differs from the request that created it. Ignores defaults
+/// of the image and engine, runtime state, and the difference between null and empty.
 pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
     let own = Request::from_source(made);
     let mut fields = Vec::new();
@@ -22,7 +22,7 @@ pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
             let (asked, got) = (of(sent, key), of(own, key));
             if !same(key, asked, got, at(stored, key)) {
                 let name = format!("{section}.{key}");
-                // This ends in an error's text.
+                // Mask the values, because they appear in an error message.
                 let (asked, got) = (mask_field(&name, asked), mask_field(&name, got));
                 fields.push(format!(
                     "{name}: requested {asked}, but the engine set {got}"
@@ -50,7 +50,7 @@ pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
 
 fn differing_settings(sent: &Map<String, Value>, own: &Map<String, Value>) -> Vec<String> {
     let differs = |key: &&String| match key.as_str() {
-        // A running container shows a generated one in the same place.
+        // A running container reports a generated address in this field.
         "MacAddress" => false,
         "Aliases" => {
             let names = |map| texts(of(map, key)).into_iter().collect::<BTreeSet<_>>();
@@ -76,9 +76,9 @@ fn same(key: &str, asked: &Value, got: &Value, stored: &Value) -> bool {
             let sorted = |value| texts(value).into_iter().collect::<BTreeSet<_>>();
             sorted(asked) == sorted(got)
         }
-        // Clients that send none leave "" there on engines before 25: the same as "no".
+        // Engines before 25 store "" for an omitted policy, which means "no".
         ("RestartPolicy", _, _) => policy(asked) == policy(got),
-        // The name of the container itself stands in the middle.
+        // A stored link includes the container's own name, which may have changed.
         ("Links", _, _) => links(asked) == links(got),
         (
             "Labels" | "Volumes" | "ExposedPorts" | "Healthcheck",
@@ -154,7 +154,7 @@ mod tests {
         );
         let fields = differing_fields(&sent, &other);
         assert_eq!(fields.len(), 4, "{fields:?}");
-        // Another image may have by itself what was asked for.
+        // A new image may already provide the requested value.
         let health = |own, given| Source {
             container: json!({"Id": "0123456789abcdef", "Config": {"Healthcheck": own}, "HostConfig": {}}),
             image: Some(json!({"Id": "sha256:1", "Config": {"Healthcheck": given}})),

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The engine's merge of what the user asks for with what the image gives (moby
-//! `daemon/commit.go`, `merge`), undone: from the result back to what was asked for.
+//! Reverses the engine's merge of a request with an image's defaults (moby `daemon/commit.go`,
+//! `merge`), to recover what the user requested.
 
 use serde_json::Value;
 
-/// What a client sends for entrypoint and command; `None` is null.
+/// An entrypoint and a command, in which `None` means JSON null.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Words {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) cmd: Option<Vec<String>>,
 }
 
-/// A JSON list of strings; null and anything else are `None`.
+/// Returns the strings of a JSON array, or `None` for any other value.
 pub(super) fn strings(value: &Value) -> Option<Vec<String>> {
     let list = value.as_array()?;
     Some(
@@ -27,7 +27,7 @@ fn is_none_or_empty(list: &Option<Vec<String>>) -> bool {
     list.as_ref().is_none_or(Vec::is_empty)
 }
 
-/// What the engine stores for `asked` on an image.
+/// Merges a request with an image's defaults, as the engine does.
 pub(super) fn merged(asked: &Words, image: &Words) -> Words {
     let mut result = asked.clone();
     if is_none_or_empty(&result.entrypoint) {
@@ -44,8 +44,7 @@ pub(super) fn merged(asked: &Words, image: &Words) -> Words {
     result
 }
 
-/// The least that must be asked for to get `result` on `image`.
-/// `Err` with the nearest where nothing gives exactly that.
+/// Returns the smallest request that produces `result` on `image`, or `Err` with the closest one.
 pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Words> {
     let reset = Some(vec![String::new()]);
     let given = if is_none_or_empty(&result.entrypoint) {
@@ -77,7 +76,7 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
     {
         return Ok(exact.clone());
     }
-    // A list that is empty and none at all run the same.
+    // An empty list and null start the same process.
     let same = |a: &Words, b: &Words| {
         let eq = |x: &Option<Vec<String>>, y: &Option<Vec<String>>| {
             x == y || (is_none_or_empty(x) && is_none_or_empty(y))
@@ -96,7 +95,7 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
     }
 }
 
-/// `asked` completed with the variables of `image` that it does not name.
+/// Appends the variables of `image` that `asked` does not set.
 pub(super) fn completed(asked: &[String], image: &[String]) -> Vec<String> {
     let inherited = image
         .iter()
@@ -108,9 +107,8 @@ fn key(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(key, _)| key)
 }
 
-/// The user's part of an environment: the shortest beginning of `result` that the engine
-/// completes from `image` to `result`. The second list has the image's variables that the
-/// container does not have and that nothing can take away.
+/// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
+/// to give `result`. Also returns the image's variables that the container lacks.
 pub(super) fn env_asked_for(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
         let Some(asked) = result.get(..length) else {
@@ -162,7 +160,7 @@ mod tests {
             ask(image(), (list(&["/e"]), list(&["d"]))),
             asked(None, list(&["d"]))
         );
-        // The image's own entrypoint, asked for, drops the image's command.
+        // Requesting any entrypoint, even the image's own, drops the image's command.
         assert_eq!(
             ask(image(), (list(&["/e"]), None)),
             asked(list(&["/e"]), None)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From `docker inspect` back to the command that made the container. Pure: no I/O in here.
+//! Converts `docker inspect` data to the command that creates the container, without I/O.
 //!
-//! `Source` (raw inspect data) → [`Request`] (what was asked for, as the Engine API takes it) →
-//! [`RunSpec`] (the command's options as data) → text. `docs/reference/inspect-run.md` has the rules.
+//! A [`Source`] holds the raw data. It becomes a [`Request`] for the Engine API, then a [`RunSpec`]
+//! of command-line options, and finally text. `docs/reference/inspect-run.md` has the rules.
 
 mod build;
 mod change;

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Whether two paths in a container are one: the engine keeps them as they were typed and mounts
-/// at the cleaned one (Go's `filepath.Clean`), so `/data/` and `/data` are the same place.
+/// Returns whether two container paths, such as `/data/` and `/data`, name one mount point. The
+/// engine stores paths as typed, but applies Go's `filepath.Clean` to mount them.
 pub fn same_path(a: &str, b: &str) -> bool {
     a == b || clean(a) == clean(b)
 }
 
-/// The parts of a path without empty ones and dots. It begins at the root: others the engine
-/// refuses.
+/// Splits a path into normalised components. The engine accepts only absolute paths.
 fn clean(path: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     for part in path.split('/') {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What podman's docker API shows differently: its own defaults stand where docker has none.
+//! Adapts Podman's inspect data, which reports defaults in fields that Docker leaves empty.
 
 use serde_json::{Map, Value, json};
 
@@ -8,13 +8,13 @@ use super::json::{at, flag, int, list, of, text, texts};
 use super::merge::strings;
 use super::{Endpoint, Source};
 
-/// podman's defaults of these (containers.conf(5)).
+/// Podman's defaults, from containers.conf(5).
 const SHM_BYTES: i64 = 65_536_000;
 const ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
-/// What docker allows by default and podman does not: it shows them as dropped.
+/// The capabilities that Docker grants by default and Podman does not.
 const NOT_ALLOWED: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
-/// Leaves out of a request what podman adds by itself, and puts its words into docker's.
+/// Removes Podman's defaults from a request, and converts its values to Docker's.
 pub(super) fn subtract(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
@@ -38,7 +38,7 @@ pub(super) fn subtract(
         host.insert("ShmSize".to_owned(), json!(0));
     }
     if int(of(host, "NanoCpus")) != 0 {
-        // It shows what follows from --cpus beside it, and refuses both together.
+        // Podman also reports the values derived from --cpus, but rejects both together.
         for key in ["CpuPeriod", "CpuQuota"] {
             host.insert(key.to_owned(), json!(0));
         }
@@ -66,7 +66,7 @@ pub(super) fn subtract(
     }
 }
 
-/// What it shows of a container that asked for nothing.
+/// Removes the default working directory, stop signal and swappiness.
 fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, source: &Source) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
     let given = |key: &str| image.map_or("", |image| text(at(image, key)));
@@ -75,15 +75,14 @@ fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, sour
             config.shift_remove(key);
         }
     }
-    // Without any limit of memory it shows 0 for what nobody asked for, which would be a value of
-    // its own; beside one it shows -1.
+    // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
     if limits.iter().all(|key| int(of(host, key)) == 0) && int(of(host, "MemorySwappiness")) == 0 {
         host.insert("MemorySwappiness".to_owned(), Value::Null);
     }
 }
 
-/// It calls every network that users made "bridge": the first one is the one that was named.
+/// Podman reports the mode "bridge" for any user-defined network, so use the first network's name.
 fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     let mode = text(of(host, "NetworkMode"));
     let own = endpoints.iter().any(|endpoint| endpoint.network == mode);
@@ -96,8 +95,8 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// docker allows three capabilities by default that podman does not: podman shows them as dropped,
-/// and shows nothing where they were asked for.
+/// Podman reports capabilities relative to Docker's defaults. Those in [`NOT_ALLOWED`] appear as
+/// dropped by default, and do not appear at all if the user added them.
 fn capabilities(host: &mut Map<String, Value>) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
@@ -121,7 +120,7 @@ fn capabilities(host: &mut Map<String, Value>) {
     host.insert("CapAdd".to_owned(), json!(added));
 }
 
-/// podman puts its own variables among the user's, which it does not keep in order.
+/// Returns the user's variables. Podman mixes its own among them, in no fixed order.
 fn environment(source: &Source) -> Value {
     let config = at(&source.container, "Config");
     let image = source
@@ -130,7 +129,7 @@ fn environment(source: &Source) -> Value {
         .map(|image| at(at(image, "Config"), "Env"));
     let image = image.and_then(strings).unwrap_or_default();
     let hostname = format!("HOSTNAME={}", text(at(config, "Hostname")));
-    // With --uts host.
+    // HOSTNAME has this value with --uts host.
     let of_host = source.engine.host_name.as_deref().unwrap_or_default();
     let of_host = format!("HOSTNAME={of_host}");
     let own = [
@@ -148,7 +147,7 @@ fn environment(source: &Source) -> Value {
     json!(asked)
 }
 
-/// Anonymous volumes stand among the binds, under the names that podman made up: gives them anew.
+/// Requests new anonymous volumes. Podman lists the old ones in `Binds` under generated names.
 pub(super) fn fresh_volumes(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,

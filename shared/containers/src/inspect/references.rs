@@ -7,7 +7,7 @@ use super::json::{at, of, text};
 /// Fields that name another container as `container:ID`.
 const MODES: [&str; 3] = ["NetworkMode", "PidMode", "IpcMode"];
 
-/// The containers whose network, pid or ipc namespace a container uses, as the engine stores them.
+/// Returns the IDs of the containers whose network, PID or IPC namespace this container uses.
 pub fn referred_ids(container: &Value) -> Vec<String> {
     let host = at(container, "HostConfig");
     let mut ids: Vec<String> = MODES
@@ -19,7 +19,7 @@ pub fn referred_ids(container: &Value) -> Vec<String> {
     ids
 }
 
-/// Puts names in place of the IDs.
+/// Replaces `container:ID` with `container:NAME`.
 pub fn resolve_references(host_config: &mut Map<String, Value>, names: &Map<String, Value>) {
     for key in MODES {
         let id = text(of(host_config, key))

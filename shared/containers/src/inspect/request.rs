@@ -11,48 +11,43 @@ use super::spec::Loss;
 use super::system_paths::subtract_system_paths;
 use super::{Source, podman};
 
-/// What was asked for when the container was made: the create request of the Engine API without
-/// what image, engine and network mode give by themselves. Values are as the engine stores them.
+/// A container's create request for the Engine API, without the defaults of its image, engine and
+/// network mode. Values have the form in which the engine stores them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Request {
-    /// The container's ID.
     pub id: String,
-    /// Its name without the slash.
+    /// The container's name without the leading slash.
     pub name: String,
-    /// The image as it is to be named.
+    /// The image's reference or ID.
     pub image: String,
-    /// The platform of the image where it is not the engine's own: `linux/arm64`. It stands beside
-    /// the request (`POST /containers/create?platform=`).
+    /// The image's platform, such as `linux/arm64`, if it differs from the engine's. It is sent as
+    /// a query parameter.
     pub platform: Option<String>,
     /// `Config` without `Image`.
     pub config: Map<String, Value>,
-    /// `HostConfig`.
     pub host_config: Map<String, Value>,
-    /// Networks; the first is the one of `HostConfig.NetworkMode`.
+    /// The networks, starting with that of `HostConfig.NetworkMode`.
     pub endpoints: Vec<Endpoint>,
-    /// Volumes without a name of their own, with the names that the engine gave them.
     pub anonymous_volumes: Vec<AnonymousVolume>,
-    /// What cannot be asked for in any way.
+    /// The settings that no request can reproduce.
     pub losses: Vec<Loss>,
 }
 
-/// An anonymous volume of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnonymousVolume {
-    /// Where it is mounted.
     pub destination: String,
-    /// The name that the engine made up.
+    /// The name that the engine generated.
     pub name: String,
-    /// Its place in `HostConfig.Mounts` where it was asked for there.
+    /// The volume's index in `HostConfig.Mounts`, if it was requested there.
     pub mount: Option<usize>,
-    /// Its place in `HostConfig.Binds`, where clients of the API may name a path alone.
+    /// The volume's index in `HostConfig.Binds`, where API clients may list a bare path.
     pub bind: Option<usize>,
-    /// The container may only read it: `--volumes-from NAME:ro`.
+    /// Set by `--volumes-from NAME:ro`.
     pub read_only: bool,
 }
 
 impl Request {
-    /// What was asked for, from what is known of a container. Pure.
+    /// Reconstructs the request from a container's inspect data.
     pub fn from_source(source: &Source) -> Self {
         let container = &source.container;
         let mut request = Self {
@@ -72,7 +67,7 @@ impl Request {
         };
         request.config.shift_remove("Image");
         request.image_word(source);
-        // podman names every exposed port there, and saved data does not say who wrote it.
+        // Podman lists every exposed port in `PortBindings`, and saved data may be Podman's.
         if source.engine.api.is_some() && !source.engine.podman {
             request.publish_bare_ports();
         }
@@ -94,7 +89,7 @@ impl Request {
         request
     }
 
-    /// Keeps the data of anonymous volumes: each is mounted by the name the engine gave it.
+    /// Mounts each anonymous volume by its generated name, so that its data is kept.
     pub fn keep_volumes(&mut self) {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
         let mut kept = list(binds).to_vec();
@@ -126,15 +121,14 @@ impl Request {
         }
     }
 
-    /// Gives anonymous volumes anew. Docker's stand nowhere in a request; podman's do.
+    /// Requests new anonymous volumes. Only Podman's requests name the old ones.
     pub fn fresh_volumes(&mut self, source: &Source) {
         if source.engine.podman {
             podman::fresh_volumes(&mut self.config, &mut self.host_config, source);
         }
     }
 
-    /// With `--publish-all` the engine publishes what the image exposes: another one may expose less, and
-    /// clients of those ports would be shut out.
+    /// Keeps the ports of `--publish-all` published even if a new image exposes fewer.
     pub fn keep_published(&mut self, source: &Source) {
         if flag(of(&self.host_config, "PublishAllPorts")) {
             let exposed = at(at(&source.container, "Config"), "ExposedPorts");
@@ -143,8 +137,8 @@ impl Request {
         }
     }
 
-    /// The body of `POST /containers/create`. With `all_networks` (API 1.44 and later) it has
-    /// every endpoint, else the first one; the others are to be connected afterwards.
+    /// Returns the body of `POST /containers/create`. Without `all_networks`, which needs API 1.44,
+    /// it has only the first endpoint, and the caller must connect the others.
     pub fn body(&self, all_networks: bool) -> Value {
         let mut body = self.config.clone();
         body.insert("Image".to_owned(), json!(self.image));
@@ -177,7 +171,7 @@ impl Request {
         Value::Object(body)
     }
 
-    /// The image by its name while that still leads to the same image, else by its ID.
+    /// Selects the image by name if the name still refers to it, or else by ID.
     fn image_word(&mut self, source: &Source) {
         let word = text(at(at(&source.container, "Config"), "Image"));
         let id = text(at(&source.container, "Image"));
@@ -207,8 +201,8 @@ impl Request {
         }
     }
 
-    /// An exposed port without a binding is published at one that the engine chooses. Docker has deprecated
-    /// that, so the request spells it out. podman never does it.
+    /// Adds an explicit binding for each exposed port with an empty list of bindings. Docker
+    /// assigns such a port a host port, but has deprecated that. Podman does not assign one.
     fn publish_bare_ports(&mut self) {
         let exposed = of(&self.config, "ExposedPorts");
         let bindings = self.host_config.get_mut("PortBindings");
@@ -223,7 +217,7 @@ impl Request {
         }
     }
 
-    /// Leaves out what the image gives.
+    /// Removes the settings that are inherited from the image.
     fn subtract_image(&mut self, source: &Source) {
         let none = Value::Null;
         let image = source
@@ -241,7 +235,7 @@ impl Request {
             if let (Some(Value::Object(own)), Value::Object(given)) =
                 (config.get_mut(key), at(image, key))
             {
-                // Of volumes and ports only the keys say something.
+                // For volumes and ports, only the keys matter.
                 let same = |name: &str, value: &Value| match given.get(name) {
                     // The engine publishes only ports that are exposed as well (moby
                     // `daemon/network.go`), and another image may not expose this one.
@@ -252,7 +246,7 @@ impl Request {
                 own.retain(|name, value| !same(name, value));
             }
         }
-        // Compared as the engine compares them: null and false are the same to it.
+        // The engine treats null and false as equal.
         if flag(of(config, "ArgsEscaped")) == flag(at(image, "ArgsEscaped")) {
             config.shift_remove("ArgsEscaped");
         }
@@ -278,7 +272,7 @@ impl Request {
             },
         };
         let mut result = words(&Value::Null, config);
-        // Docker stores null for it, podman the empty word.
+        // For a cleared entrypoint, Docker stores null and Podman an empty string.
         if result.entrypoint.as_deref() == Some(&[String::new()]) {
             result.entrypoint = None;
         }
@@ -325,7 +319,7 @@ impl Request {
         }
     }
 
-    /// Leaves out what the engine adds by itself, and what the network mode excludes.
+    /// Removes the settings that the engine adds, and those that the network mode forbids.
     fn subtract_engine(&mut self, source: &Source) {
         let host = &mut self.host_config;
         let mode = text(of(host, "NetworkMode")).to_owned();
@@ -346,7 +340,7 @@ impl Request {
             self.config.shift_remove("Hostname");
         }
         if own(&mode) {
-            // The engine refuses all of these beside another container's network.
+            // The engine rejects these when another container's network is used.
             for key in ["MacAddress", "ExposedPorts"] {
                 self.config.shift_remove(key);
             }
@@ -362,7 +356,8 @@ impl Request {
                 }
             }
         }
-        // The engine's own "label=disable" (moby daemon/create.go, generateSecurityOpt).
+        // The engine adds "label=disable" in these cases (moby daemon/create.go,
+        // generateSecurityOpt).
         let generates = flag(of(host, "Privileged"))
             || text(of(host, "PidMode")) == "host"
             || text(of(host, "IpcMode")) == "host";
@@ -396,8 +391,8 @@ impl Request {
     }
 }
 
-/// The platform that a container was made for, where it is known not to be its engine's. Engines
-/// tell it from API 1.48 on, with images in containerd.
+/// Returns the container's platform if it is known to differ from the engine's. Engines report it
+/// from API 1.48, if they use the containerd image store.
 fn other_platform(source: &Source) -> Option<String> {
     let asked = at(at(&source.container, "ImageManifestDescriptor"), "platform");
     let part = |key: &str| Some(text(at(asked, key))).filter(|part| !part.is_empty());
@@ -411,7 +406,7 @@ fn other_platform(source: &Source) -> Option<String> {
     })
 }
 
-/// Whether `word` is a name or ID of this image, going by its own inspect data.
+/// Returns whether `word` is a tag, digest or ID in the image's inspect data.
 pub fn names_image(word: &str, image: &Value) -> bool {
     let bare = |id: &str| id.trim_start_matches("sha256:").to_owned();
     let names = texts(at(image, "RepoTags"))
@@ -423,7 +418,7 @@ pub fn names_image(word: &str, image: &Value) -> bool {
             .any(|name| name == full_reference(word))
 }
 
-/// A reference with all that docker leaves out: `nginx` is `docker.io/library/nginx:latest`.
+/// Expands a reference, so that `nginx` becomes `docker.io/library/nginx:latest`.
 fn full_reference(name: &str) -> String {
     let (path, digest) = match name.split_once('@') {
         Some((path, digest)) => (path, Some(digest)),
@@ -450,8 +445,8 @@ fn full_reference(name: &str) -> String {
     }
 }
 
-/// A volume's name. Newer engines (28.5, not 20.10) do not tell that of a path alone among the binds: there the
-/// path of its data has it, `…/volumes/NAME/_data`.
+/// Returns a volume's name. For a bare path in `Binds`, Docker 28.5 omits the name, unlike 20.10,
+/// so it is read from the source path `…/volumes/NAME/_data`.
 fn volume_name(mount: &Value) -> &str {
     let told = text(at(mount, "Name"));
     if !told.is_empty() || text(at(mount, "Driver")) != "local" {
@@ -466,10 +461,10 @@ fn volume_name(mount: &Value) -> &str {
         .unwrap_or_default()
 }
 
-/// Volumes that nobody named: the image's, `-v /path`, and `--mount` without a source.
+/// Finds the volumes created by the image, by `-v /path`, or by `--mount` without a source.
 fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
     let host = at(container, "HostConfig");
-    // All of them stand there as they were typed; the engine mounts at the cleaned path.
+    // Requested paths are stored as typed, but mount destinations are normalised.
     let binds: Vec<Vec<&str>> = texts(at(host, "Binds"))
         .into_iter()
         .map(|bind| bind.split(':').collect())
@@ -564,7 +559,7 @@ mod tests {
             source
         };
         let request = Request::from_source(&source(false));
-        // What is only exposed is the image's affair.
+        // A port that is exposed but not published stays inherited from the image.
         assert_eq!(
             request.config["ExposedPorts"],
             json!({ "80/tcp": {}, "81/tcp": {} })
@@ -584,7 +579,7 @@ mod tests {
             let kept = request.config["ExposedPorts"].get("82/tcp").is_some();
             assert_eq!(kept, publish_all);
         }
-        // podman names every exposed port there.
+        // Podman lists every exposed port in `PortBindings`.
         let request = Request::from_source(&source(true));
         assert_eq!(request.host_config["PortBindings"]["81/tcp"], json!([]));
     }

@@ -84,7 +84,7 @@ fn is_container(object: &Value) -> bool {
     object["Id"].is_string() && object["Config"].is_object() && object["HostConfig"].is_object()
 }
 
-/// The objects of every JSON document in the text. Lines between the documents are skipped.
+/// Returns the objects of every JSON document in the text, skipping lines between documents.
 fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
     let origin = || origin.to_owned();
     if bytes.len() > MAX_SAVED_BYTES {

@@ -4,30 +4,27 @@ use serde_json::{Map, Value};
 
 use super::json::{at, text};
 
-/// What an engine gives to a container that asks for nothing; from its `info`.
+/// An engine's version and defaults, from `docker info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EngineFacts {
-    /// The newest API version it speaks, `(1, 41)`.
+    /// The newest supported API version, such as `(1, 41)`. It is `None` for saved output.
     pub api: Option<(u16, u16)>,
-    /// `DefaultRuntime`.
     pub default_runtime: Option<String>,
-    /// `LoggingDriver`.
     pub logging_driver: Option<String>,
     /// `CgroupVersion`: 1 or 2.
     pub cgroup_version: Option<String>,
-    /// Whether the engine gives a container a cgroup namespace of its own by itself: then
-    /// `SecurityOptions` has `name=cgroupns` (moby `daemon/info_unix.go`).
+    /// Whether containers get a private cgroup namespace by default, which `name=cgroupns` in
+    /// `SecurityOptions` shows (moby `daemon/info_unix.go`).
     pub private_cgroups: Option<bool>,
     /// `OSType` and `Architecture`, as images name them: `linux/amd64`.
     pub platform: Option<String>,
     /// `Name`: the host's name.
     pub host_name: Option<String>,
-    /// It is podman behind docker's API.
+    /// Whether the engine is Podman.
     pub podman: bool,
 }
 
 impl EngineFacts {
-    /// Reads the facts out of an `info` answer.
     pub fn from_info(info: &Value, api: Option<(u16, u16)>) -> Self {
         let known =
             |key: &str| Some(text(at(info, key)).to_owned()).filter(|text| !text.is_empty());
@@ -49,9 +46,9 @@ impl EngineFacts {
         }
     }
 
-    /// The cgroup namespace of a container that asks for none (moby `daemon/daemon_unix.go`,
-    /// `adaptContainerSettings`). podman has no such setting. Nothing known of the engine: cgroup v2
-    /// is what today's systems have.
+    /// Returns the default cgroup namespace mode (moby `daemon/daemon_unix.go`,
+    /// `adaptContainerSettings`). Podman has no such setting. An unknown engine is assumed to use
+    /// cgroup v2, as current systems do.
     pub(super) fn cgroup_namespace(&self, privileged: bool) -> &'static str {
         let version = self.cgroup_version.as_deref().unwrap_or("2");
         let private = match self.private_cgroups {
@@ -62,13 +59,13 @@ impl EngineFacts {
         if private { "private" } else { "host" }
     }
 
-    /// Whether the engine speaks at least this API. Unknown is no.
+    /// Returns whether the engine is known to support this API version.
     pub fn speaks(&self, major: u16, minor: u16) -> bool {
         self.api.is_some_and(|api| api >= (major, minor))
     }
 }
 
-/// The kernel's name of an architecture as images have it.
+/// Converts the kernel's name of an architecture to the name that images use.
 fn architecture_of_images(kernels: &str) -> &str {
     match kernels {
         "x86_64" => "amd64",
@@ -79,16 +76,15 @@ fn architecture_of_images(kernels: &str) -> &str {
     }
 }
 
-/// Everything that is known of one container: raw data, nothing filled in.
+/// The unmodified inspect data of a container, its image and its engine.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Source {
     /// `docker inspect` of the container.
     pub container: Value,
-    /// `docker image inspect` of the image that it was really made from.
+    /// `docker image inspect` of the image that the container was created from.
     pub image: Option<Value>,
-    /// The ID that the image's name has now, where it was asked for.
+    /// The ID that the image's name currently refers to, if it was looked up.
     pub image_now: Option<String>,
-    /// The engine's defaults.
     pub engine: EngineFacts,
     /// Names of the containers and of the network that this one refers to, by ID.
     pub names: Map<String, Value>,
@@ -116,7 +112,7 @@ mod tests {
         };
         let private = || json!(["name=seccomp,profile=builtin", "name=cgroupns"]);
         assert_eq!(mode("2", private(), false), "private");
-        // With --default-cgroupns-mode other than the version's own.
+        // These engines override the default with --default-cgroupns-mode.
         assert_eq!(mode("2", json!(["name=apparmor"]), false), "host");
         assert_eq!(mode("1", private(), false), "private");
         assert_eq!(mode("1", private(), true), "host");

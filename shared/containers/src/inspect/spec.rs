@@ -10,28 +10,24 @@ pub struct Opt {
     pub field: String,
 }
 
-/// An option's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    /// A word.
     Word(String),
-    /// `prefix` and then the name of a file with this content: a shell's process substitution.
+    /// `prefix` followed by a process substitution that provides `content` as a file.
     File {
-        /// What stands before the file's name.
         prefix: String,
-        /// The file's content.
         content: String,
     },
 }
 
-/// What the command cannot say.
+/// A setting that the command cannot reproduce.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
     /// The field, such as `Config.Entrypoint`.
     pub field: String,
-    /// What about it, in half a sentence.
+    /// The reason, as a clause that follows the field's name.
     pub why: String,
-    /// It changes nothing about how the container runs; `--strict` lets it pass.
+    /// Whether the container runs the same regardless. `--strict` allows such a loss.
     pub harmless: bool,
 }
 
@@ -42,32 +38,29 @@ pub struct Connect {
     pub network: String,
     /// Options of `docker network connect` in order.
     pub options: Vec<(&'static str, String)>,
-    /// Disconnect it first: the container has it already from `--network`, without these settings.
+    /// Whether to disconnect first, because `--network` attached it without these options.
     pub again: bool,
 }
 
 /// A container's command as plain data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunSpec {
-    /// The container's name.
     pub name: String,
-    /// `-d`: print `docker run --detach`.
+    /// Whether to print `--detach`.
     pub detach: bool,
     /// Options in their documented order, `--name` first.
     pub options: Vec<Opt>,
-    /// The image as it stands on the command line.
     pub image: String,
-    /// What stands after the image.
+    /// The words after the image.
     pub command: Vec<String>,
     /// Networks to connect before the start.
     pub connects: Vec<Connect>,
-    /// Variables that must not be set where the command runs: it names them without a value.
+    /// The variables that the command names without a value, and so must not inherit.
     pub unset_variables: Vec<String>,
-    /// What the command cannot say.
     pub losses: Vec<Loss>,
-    /// The engine does not tell what a client attached to (podman): nothing is said about it.
+    /// Set for Podman, which does not report attached streams. Suppresses the notes about them.
     pub streams_unknown: bool,
-    /// Values were masked.
+    /// Whether secrets were masked.
     pub redacted: bool,
 }
 
@@ -77,12 +70,12 @@ impl RunSpec {
         !self.connects.is_empty()
     }
 
-    /// Fits the options to what is printed. A `docker run` (`runs`) always gives the shell back: one
-    /// that keeps it would end with the terminal, or with Ctrl-C. `docker create` has no `--detach`.
+    /// Adapts the options to `docker run` if `runs` is set, or else to `docker create`, which has
+    /// no `--detach`. A run always detaches, so that Ctrl-C or a closed terminal cannot stop it.
     pub fn fit(&mut self, runs: bool) {
         if runs && !self.detach {
             self.detach = true;
-            // docker refuses both together.
+            // Docker rejects --attach together with --detach.
             self.options.retain(|option| option.flag != "--attach");
             self.note(
                 "Config.AttachStdout",
@@ -108,7 +101,6 @@ impl RunSpec {
         );
     }
 
-    /// Adds a switch.
     pub(super) fn switch(&mut self, flag: &'static str, field: &str) {
         self.options.push(Opt {
             flag,
@@ -117,7 +109,6 @@ impl RunSpec {
         });
     }
 
-    /// Adds an option with a value.
     pub(super) fn option(&mut self, flag: &'static str, value: impl Into<String>, field: &str) {
         let word = self.word(value.into(), field);
         self.options.push(Opt {
@@ -141,7 +132,7 @@ impl RunSpec {
         });
     }
 
-    /// A word without NUL, which the engine stores and no command line can carry.
+    /// Removes NUL characters, which the engine stores but a command line cannot contain.
     pub(super) fn word(&mut self, word: String, field: &str) -> String {
         if !word.contains('\0') {
             return word;
@@ -153,7 +144,7 @@ impl RunSpec {
         word.replace('\0', "")
     }
 
-    /// Says that the command cannot say something.
+    /// Records a setting that the command cannot reproduce.
     pub(super) fn loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
@@ -162,7 +153,7 @@ impl RunSpec {
         });
     }
 
-    /// Says that the command leaves out something that changes nothing.
+    /// Records an omission that does not affect how the container runs.
     pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
@@ -189,7 +180,7 @@ mod tests {
         let flags: Vec<&str> = run.options.iter().map(|option| option.flag).collect();
         assert!(run.detach && flags == ["--user"], "{flags:?}");
         assert!(run.losses.iter().all(|loss| loss.harmless) && run.losses.len() == 1);
-        // `docker create` takes nobody's shell.
+        // `docker create` never blocks the shell.
         let mut create = foreground();
         create.fit(false);
         assert_eq!(create, foreground());

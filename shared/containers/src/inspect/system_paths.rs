@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tells the masked and read-only paths that an engine adds from those that a client chose.
+//! Distinguishes an engine's default masked and read-only paths from those that a client chose.
 
 use serde_json::{Map, Value};
 
@@ -9,18 +9,18 @@ use super::json::{of, texts};
 pub(super) const MORE_PATHS: &str =
     "it contains paths that are not known engine defaults, and no option sets individual paths";
 
-/// What `MaskedPaths` and `ReadonlyPaths` say beside the engine's own lists.
+/// How `MaskedPaths` and `ReadonlyPaths` differ from the engine's defaults.
 #[derive(Default)]
 pub(super) struct SystemPaths {
     /// Both are empty lists.
     pub(super) unconfined: bool,
-    /// The fields that another client chose: without paths that every engine has in them.
+    /// The fields that a client set: they lack a default path or have one outside /proc and /sys.
     pub(super) single: Vec<&'static str>,
-    /// The fields with more than is known: a client's, or a newer engine's own.
+    /// The fields with unknown extra paths, which a client or a newer engine may have added.
     pub(super) more: Vec<&'static str>,
 }
 
-/// The engine's own lists since 18.09 (moby `oci/defaults.go`), which later versions only add to.
+/// The defaults since Docker 18.09 (moby `oci/defaults.go`). Later versions only add to them.
 const MASKED: [&str; 7] = [
     "/proc/acpi",
     "/proc/kcore",
@@ -37,7 +37,7 @@ const READONLY: [&str; 5] = [
     "/proc/sys",
     "/proc/sysrq-trigger",
 ];
-/// What later or other versions have beside them.
+/// The additional defaults of other versions.
 const ALSO: [&str; 8] = [
     "/proc/asound",
     "/proc/interrupts",
@@ -49,7 +49,7 @@ const ALSO: [&str; 8] = [
     "/sys/devices/system/cpu/cpu",
 ];
 
-/// Leaves out the engine's own lists: another engine has others, which are right for it.
+/// Removes the default lists, so that another engine can apply its own.
 pub(super) fn subtract_system_paths(host_config: &mut Map<String, Value>) {
     let said = system_paths_of(host_config);
     if said.unconfined {

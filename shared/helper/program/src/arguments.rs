@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The command line, read in place.
+//! Reads the command line without allocating.
 
 use core::ffi::CStr;
 
@@ -32,7 +32,7 @@ impl Arguments {
         Self { words }
     }
 
-    /// The commands between the `--` words.
+    /// Splits the arguments into commands at each `--`.
     pub fn commands(self) -> impl Iterator<Item = Words> {
         self.words
             .split(|word| text(*word) == c"--")
@@ -53,24 +53,23 @@ impl Words {
         self.words.get(index).map(|word| text(*word))
     }
 
-    /// How many words, the name included.
+    /// Returns the number of words, including the name.
     pub fn len(self) -> usize {
         self.words.len()
     }
 
-    /// The value after the word `name`, wherever it stands.
+    /// Returns the word that follows `name`.
     pub fn option(self, name: &CStr) -> Option<&'static CStr> {
         let at = self.words.iter().position(|word| text(*word) == name)?;
         self.get(at + 1)
     }
 
-    /// Whether the word `name` is there.
     pub fn flag(self, name: &CStr) -> bool {
         self.words.iter().any(|word| text(*word) == name)
     }
 
-    /// The pointers from `index` on: what execve wants (argv ends with NULL in the kernel's block,
-    /// so this is only for the last command).
+    /// Returns the words from `index` as an argv for execve. This is valid only for the last
+    /// command, because only that one is followed by NULL.
     pub fn pointers(self, index: usize) -> Option<*const *const u8> {
         self.words.get(index..).map(|words| words.as_ptr().cast())
     }

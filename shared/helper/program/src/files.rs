@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What several commands do with files.
+//! File operations that several commands share.
 
 use core::ffi::CStr;
 
@@ -18,7 +18,6 @@ pub struct Path {
 }
 
 impl Path {
-    /// `base`.
     pub fn new(base: &[u8]) -> Result<Self> {
         let mut path = Self {
             bytes: [0; PATH_MAX],
@@ -28,10 +27,9 @@ impl Path {
         Ok(path)
     }
 
-    /// Adds bytes at the end.
     pub fn append(&mut self, more: &[u8]) -> Result<()> {
         let end = self.length + more.len();
-        // One byte stays for the NUL.
+        // Reserve one byte for the NUL.
         if end >= PATH_MAX {
             return Err(Errno::NAMETOOLONG);
         }
@@ -51,7 +49,6 @@ impl Path {
         self.append(name)
     }
 
-    /// Cuts back to `length` bytes.
     pub fn truncate(&mut self, length: usize) {
         if let Some(tail) = self.bytes.get_mut(length..self.length) {
             tail.fill(0);
@@ -59,23 +56,20 @@ impl Path {
         self.length = self.length.min(length);
     }
 
-    /// Its length.
     pub fn len(&self) -> usize {
         self.length
     }
 
-    /// The bytes.
     pub fn as_bytes(&self) -> &[u8] {
         self.bytes.get(..self.length).unwrap_or_default()
     }
 
-    /// For a system call.
     pub fn as_c_str(&self) -> &CStr {
         CStr::from_bytes_until_nul(&self.bytes).unwrap_or(c"")
     }
 }
 
-/// The folder that holds `path`; "." for a bare name.
+/// Returns the parent directory, which is "." for a bare name.
 pub fn parent(path: &[u8]) -> &[u8] {
     let trimmed = trim(path);
     match trimmed.iter().rposition(|byte| *byte == b'/') {
@@ -85,7 +79,7 @@ pub fn parent(path: &[u8]) -> &[u8] {
     }
 }
 
-/// Without slashes at the end.
+/// Removes trailing slashes.
 pub fn trim(path: &[u8]) -> &[u8] {
     let end = path
         .iter()
@@ -94,7 +88,6 @@ pub fn trim(path: &[u8]) -> &[u8] {
     path.get(..end).unwrap_or(path)
 }
 
-/// Opens a folder.
 pub fn open_folder(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
     rustix::fs::openat(
         at,
@@ -104,7 +97,7 @@ pub fn open_folder(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
     )
 }
 
-/// Makes renames in the folder of `path` lasting.
+/// Syncs the parent directory, so that a rename survives a crash.
 pub fn sync_parent(path: &[u8]) -> Result<()> {
     let folder = Path::new(parent(path))?;
     let opened = rustix::fs::open(
@@ -115,16 +108,16 @@ pub fn sync_parent(path: &[u8]) -> Result<()> {
     sync(opened)
 }
 
-/// Makes all that was done to a file or folder lasting.
+/// Flushes a file or directory to disk.
 pub fn sync(file: impl AsFd) -> Result<()> {
     match rustix::fs::fsync(file) {
-        // Some file systems cannot sync a folder, and say so: nothing more can be done.
+        // Some file systems do not support syncing a directory.
         Err(Errno::INVAL) => Ok(()),
         other => other,
     }
 }
 
-/// Opens a file or a folder for reading, never through a link.
+/// Opens a file or directory for reading, and fails if it is a symbolic link.
 pub fn open_plain(path: &CStr) -> Result<OwnedFd> {
     rustix::fs::open(
         path,
@@ -133,7 +126,7 @@ pub fn open_plain(path: &CStr) -> Result<OwnedFd> {
     )
 }
 
-/// Reads as much as `room` holds; less only at the end of the file.
+/// Fills `room` from `offset`. Reads fewer bytes only at the end of the file.
 pub fn read_at(from: impl AsFd, room: &mut [u8], offset: u64) -> Result<usize> {
     let mut filled = 0;
     while let Some(rest) = room.get_mut(filled..).filter(|rest| !rest.is_empty()) {
@@ -146,7 +139,7 @@ pub fn read_at(from: impl AsFd, room: &mut [u8], offset: u64) -> Result<usize> {
     Ok(filled)
 }
 
-/// Writes all of `bytes` at that place.
+/// Writes all of `bytes` at `offset`.
 pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> {
     while !bytes.is_empty() {
         let written = rustix::io::retry_on_intr(|| rustix::io::pwrite(&to, bytes, offset))?;
@@ -159,7 +152,7 @@ pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> 
     Ok(())
 }
 
-/// Renames and never replaces what is already there.
+/// Renames a file, and fails if the destination exists.
 pub fn rename_new(from: &CStr, to: &CStr) -> Result<()> {
     let here = rustix::fs::CWD;
     match rustix::fs::renameat_with(here, from, here, to, RenameFlags::NOREPLACE) {
@@ -175,7 +168,6 @@ pub fn rename_new(from: &CStr, to: &CStr) -> Result<()> {
     }
 }
 
-/// Writes all of `bytes`.
 pub fn write_all(to: impl AsFd, mut bytes: &[u8]) -> Result<()> {
     while !bytes.is_empty() {
         let written = rustix::io::retry_on_intr(|| rustix::io::write(&to, bytes))?;
@@ -201,7 +193,7 @@ pub fn copy_bytes(from: impl AsFd, to: impl AsFd) -> Result<u64> {
     }
 }
 
-/// A decimal number of at most 64 bits.
+/// Parses an unsigned number in a radix of at most 10.
 pub fn number(text: &CStr, radix: u64) -> Option<u64> {
     let bytes = text.to_bytes();
     if bytes.is_empty() {

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One JSON object per line, written in one call where it fits.
+//! Prints one JSON object per line, without allocating.
 
 use core::fmt::Write as _;
 
 use rustix::io::Errno;
 
-/// A line being built. Longer than the buffer it is written in pieces.
+/// A line under construction. It is written in one call unless it exceeds the buffer.
 pub struct Line {
     buffer: [u8; 4096],
     used: usize,
 }
 
 impl Line {
-    /// `{"did":"NAME"`
+    /// Starts the object with `{"did":"NAME"`.
     pub fn new(did: &str) -> Self {
         let mut line = Self {
             buffer: [0; 4096],
@@ -24,35 +24,32 @@ impl Line {
         line
     }
 
-    /// A text member; bytes that are no UTF-8 are escaped as `\u00XX` and flagged by `<name>_raw`.
+    /// Adds a string field. Invalid UTF-8 is replaced with U+FFFD.
     pub fn text(mut self, name: &str, value: &[u8]) -> Self {
         self.name(name);
         self.string(value);
         self
     }
 
-    /// A number member.
     pub fn number(mut self, name: &str, value: u64) -> Self {
         self.name(name);
         let _ = write!(self, "{value}");
         self
     }
 
-    /// A signed number member.
     pub fn signed(mut self, name: &str, value: i64) -> Self {
         self.name(name);
         let _ = write!(self, "{value}");
         self
     }
 
-    /// A true or false member.
     pub fn flag(mut self, name: &str, value: bool) -> Self {
         self.name(name);
         self.raw(if value { b"true" } else { b"false" });
         self
     }
 
-    /// A member with bytes in hex.
+    /// Adds a field of hex-encoded bytes.
     pub fn hex(mut self, name: &str, value: &[u8]) -> Self {
         self.name(name);
         self.raw(b"\"");
@@ -63,7 +60,7 @@ impl Line {
         self
     }
 
-    /// A failure: what was tried and the kernel's error number.
+    /// Adds the failed operation and its error number.
     pub fn failure(self, tried: &str, error: Errno) -> Self {
         self.flag("ok", false)
             .text("tried", tried.as_bytes())
@@ -76,7 +73,7 @@ impl Line {
         self.flush();
     }
 
-    /// The same to stderr: for commands whose stdout carries something else. Short lines only.
+    /// Prints to stderr, for commands whose stdout carries data. The line must fit in the buffer.
     pub fn print_aside(mut self) {
         self.raw(b"}\n");
         // SAFETY: descriptor 2 is never closed by this program.
@@ -113,7 +110,7 @@ impl Line {
                 }
             }
             if bad > 0 {
-                // U+FFFD, as the engine itself stores such bytes.
+                // The Docker engine replaces invalid bytes in the same way.
                 self.raw("\u{fffd}".as_bytes());
             }
             value = value.get(good.len() + bad..).unwrap_or_default();
@@ -148,7 +145,7 @@ impl Line {
         while !rest.is_empty() {
             match rustix::io::retry_on_intr(|| rustix::io::write(stdout, rest)) {
                 Ok(written) => rest = rest.get(written..).unwrap_or_default(),
-                // Nobody listens any more; what was done stays done and is seen by looking again.
+                // The reader is gone. It can find the result later by inspecting the files.
                 Err(_) => break,
             }
         }

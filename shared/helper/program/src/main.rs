@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The helper: one static program without libc that runs in any Linux image, even an empty one,
-//! and does on an etcd node's files what the tool needs: look, probe, lock, rename, write, copy,
-//! read. It prints one JSON object per line, and deletes nothing but what bears a name of the tool's own.
+//! A static binary that inspects and changes the files on an etcd node. It needs no libc, so it
+//! runs in any Linux image, even an empty one. It prints one JSON object per line, and deletes only
+//! paths with names that the plugins create.
 //!
-//! `etcd-node-helper COMMAND ARG… [-- COMMAND ARG…]…` runs the commands in order and stops at the
-//! first that fails. Exit codes: 0 all done, 1 a command failed (its line says how), 2 usage.
+//! `etcd-node-helper COMMAND ARG… [-- COMMAND ARG…]…` runs the commands in order, and stops at the
+//! first failure. The exit code is 0 for success, 1 for a failed command and 2 for a usage error.
 #![no_std]
 #![no_main]
 
@@ -21,14 +21,11 @@ mod system;
 use arguments::Arguments;
 use line::Line;
 
-/// Version of the lines that this program prints; the reader refuses another one.
+/// The version of the output format.
 const PROTOCOL: u64 = 1;
 
-/// Everything went well.
 const DONE: i32 = 0;
-/// A command failed.
 const FAILED: i32 = 1;
-/// The command line is wrong.
 const USAGE: i32 = 2;
 
 fn run(arguments: Arguments) -> i32 {

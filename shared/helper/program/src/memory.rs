@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The four functions that compiled code calls without being asked; without libc they are ours.
-//! Written with string instructions or volatile-free byte loops that the optimiser must not turn
-//! back into calls of themselves.
+//! The libc functions that compiled code calls implicitly. They use string instructions or volatile
+//! accesses, so that the optimiser cannot turn them into calls to themselves.
 
 /// # Safety
 /// As C's memcpy.

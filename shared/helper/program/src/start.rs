@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The way in from the kernel: no C runtime comes before.
+//! The entry point, which replaces the C runtime's.
 
 use crate::arguments::Arguments;
 

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The system calls that rustix keeps to itself: leave, split in two, and become another program.
+//! The system calls that rustix does not expose: exit, fork and execve.
 
 use core::ffi::CStr;
 
 use rustix::io::Errno;
 use rustix::process::Pid;
 
-/// Ends the process.
 pub fn exit(code: i32) -> ! {
     // SAFETY: exit_group takes a number and does not return.
     unsafe {
@@ -28,12 +27,12 @@ pub fn exit(code: i32) -> ! {
     }
 }
 
-/// Goes on as two processes: `None` in the new one, its id in this one.
+/// Returns the child's id in the parent, and `None` in the child.
 pub fn split() -> Result<Option<Pid>, Errno> {
     const SIGCHLD: usize = 17;
     let result: isize;
-    // SAFETY: clone with no flags is fork: the new process has a copy of all memory, and as this
-    // program has one thread no other can have left anything half done in it.
+    // SAFETY: clone without flags is fork. This program has one thread, so the child's copy of
+    // memory is consistent.
     unsafe {
         #[cfg(target_arch = "x86_64")]
         core::arch::asm!(
@@ -67,10 +66,10 @@ pub fn split() -> Result<Option<Pid>, Errno> {
     }
 }
 
-/// Becomes `program`; returns only when that failed.
+/// Executes `program`, and returns only on failure.
 ///
 /// # Safety
-/// `arguments` and `environment` are arrays of pointers to C strings that end with NULL.
+/// `arguments` and `environment` must be NULL-terminated arrays of C strings.
 pub unsafe fn become_program(
     program: &CStr,
     arguments: *const *const u8,

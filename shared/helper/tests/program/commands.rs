@@ -16,8 +16,8 @@ struct Place {
     program: &'static Path,
 }
 
-/// Written once, before anything is spawned: a program still open for writing in a forked child
-/// of another test cannot be run ("text file busy").
+/// Writes the binary once, before any test forks. A child that inherited the open file would make
+/// execution fail with "text file busy".
 fn program() -> &'static Path {
     static PROGRAM: OnceLock<(tempfile::TempDir, PathBuf)> = OnceLock::new();
     let (_, path) = PROGRAM.get_or_init(|| {
@@ -141,7 +141,7 @@ fn a_connection_is_bridged_and_a_refused_one_is_told() {
         .unwrap();
     let (mut there, _) = listener.accept().unwrap();
     drop(listener);
-    // More than a pipe and a socket hold, both ways.
+    // This exceeds the pipe and socket buffers in both directions.
     let bytes: Vec<u8> = (0..2_000_000_u32).map(|n| n as u8).collect();
     let mut stdin = child.stdin.take().unwrap();
     let mut stdout = child.stdout.take().unwrap();
@@ -182,7 +182,7 @@ fn what_holds_a_lock_for_the_tool_is_found_by_its_words_and_ended() {
     let place = Place::new();
     let db = place.path("db");
     fs::write(&db, "x").unwrap();
-    // The names of programs tell them apart: other tests hold locks, too.
+    // Use a unique program name, because other tests also hold locks.
     let name = format!("holder-{}", std::process::id());
     let mut holder = Command::new(place.program)
         .arg0(&name)
@@ -262,7 +262,7 @@ fn a_probe_leaves_nothing_and_sees_a_folder_that_cannot_be_written() {
     );
 }
 
-/// Data that is moved there would be gone with the next restart of the machine.
+/// Data that is moved into memory would be lost at the next reboot.
 #[test]
 fn a_folder_in_memory_is_told_from_one_on_a_disk() {
     let is_in_memory = |folder: &str| match &Place::new().run(&["space", folder]).1[..] {
@@ -396,7 +396,7 @@ fn the_head_of_the_first_segment_is_shown_and_a_missing_folder_is_an_answer() {
     assert_eq!(code, 0);
     assert_eq!(read_content(&lines, &wal), Some(vec![7; 65536]));
     assert_eq!(read_content(&lines, &missing), None);
-    // One that cannot be opened is told, and what comes after it is done all the same.
+    // A failure is reported, and the next command still runs.
     let file = format!("{wal}/1.wal");
     let (code, lines) = place.run(&["head", &file, ".wal", "--", "stat", &data]);
     assert_eq!(code, 0);
@@ -433,7 +433,7 @@ fn what_may_be_missing_is_asked_for_so() {
     );
     let (code, _) = place.run(&["read", &missing]);
     assert_eq!(code, 1);
-    // Flat: the folder's own entries and none below them.
+    // --flat counts only the directory's direct entries.
     let (_, lines) = place.run(&["tree", &data, "--flat"]);
     let last = lines.last();
     assert!(
@@ -474,7 +474,7 @@ fn a_file_is_copied_in_parts_and_compared() {
         assert_eq!(fs::metadata(path).unwrap().mode() & 0o777, mode);
     }
 
-    // One bit, and one byte more, each in a part that is not asked about alone.
+    // A flipped bit matters only within the range, but a different size always does.
     let mut wrong = content.clone();
     wrong[150_000] ^= 1;
     fs::write(&copy, &wrong).unwrap();
@@ -489,7 +489,7 @@ fn a_file_is_copied_in_parts_and_compared() {
     wrong.push(0);
     fs::write(&copy, &wrong).unwrap();
     assert_eq!(same("5").0, 1);
-    // Never through a link.
+    // Symbolic links are not followed.
     let link = format!("{data}/member/snap/link");
     assert_eq!(place.run(&["copy-part", &link, &copy, "0", "1"]).0, 1);
 }

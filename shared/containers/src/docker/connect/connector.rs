@@ -14,20 +14,19 @@ use super::stream::{Stream, TunnelStream, translate};
 use super::{named_pipe, ssh, tcp, tls, unix};
 use crate::docker::{DockerHost, Endpoint, EngineError};
 
-/// Opens byte streams to one engine; clones share everything, the ssh session too.
+/// Opens byte streams to one engine. Clones share their state, including the ssh session.
 #[derive(Clone)]
 pub(in crate::docker) struct Connector(Arc<Inner>);
 
 struct Inner {
     name: String,
     transport: Transport,
-    /// How long making a connection may take.
     allowed: Duration,
-    /// How many are being made now.
+    /// The number of connection attempts in progress.
     making: watch::Sender<usize>,
 }
 
-/// A connection that is being made, for as long as it lives.
+/// Counts a connection attempt as pending until it is dropped.
 struct Making<'a>(&'a watch::Sender<usize>);
 
 impl<'a> Making<'a> {
@@ -55,13 +54,13 @@ enum Transport {
 type Tunnel =
     Box<dyn Fn() -> BoxFuture<'static, std::io::Result<Box<dyn TunnelStream>>> + Send + Sync>;
 
-/// An [`EngineError`] on its way through hyper, which wants a boxable error.
+/// Carries an [`EngineError`] through hyper, which requires a boxable error.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub(in crate::docker) struct Fault(pub EngineError);
 
 impl Connector {
-    /// Checks what can be checked without a connection; making one may take as long as `allowed`.
+    /// Validates the endpoint without connecting to it.
     pub(in crate::docker) fn new(
         endpoint: &Endpoint,
         allowed: Duration,
@@ -109,24 +108,22 @@ impl Connector {
         }))
     }
 
-    /// The engine's address.
     pub(in crate::docker) fn name(&self) -> &str {
         &self.0.name
     }
 
-    /// How long making a connection may take.
     pub(in crate::docker) fn allowed(&self) -> Duration {
         self.0.allowed
     }
 
-    /// Ends when a call has had its time: that in which a connection is made does not count, since
-    /// that has its own bound. On a busy node a login by ssh takes longer than most calls may.
+    /// Sleeps for `time`, not counting the time spent connecting, which has its own timeout. On a
+    /// busy node, an ssh login takes longer than the timeout of most calls.
     pub(in crate::docker) async fn spent(&self, time: Duration) {
         let mut making = self.0.making.subscribe();
         let counted = async {
             let mut left = time;
             loop {
-                // It cannot close: `self` holds the other end.
+                // The channel cannot close, because `self` holds the sender.
                 drop(making.wait_for(|count| *count == 0).await);
                 let began = Instant::now();
                 let next = making.wait_for(|count| *count > 0);
@@ -137,7 +134,7 @@ impl Connector {
                 left = left.saturating_sub(began.elapsed());
             }
         };
-        // Connections of other calls stop the clock, too, but not for ever.
+        // Other calls' connection attempts also pause the clock, so limit the total.
         let _ = timeout(time + self.0.allowed, counted).await;
     }
 

@@ -8,11 +8,10 @@ use tokio::net::windows::named_pipe::ClientOptions;
 use super::stream::Stream;
 use crate::docker::EngineError;
 
-/// All instances of the pipe are taken for a moment (winerror.h, ERROR_PIPE_BUSY).
+/// `ERROR_PIPE_BUSY` in winerror.h: all instances of the pipe are temporarily in use.
 const BUSY: i32 = 231;
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A named pipe of this machine.
 pub(super) struct NamedPipe {
     path: PathBuf,
 }
@@ -24,7 +23,7 @@ impl NamedPipe {
         }
     }
 
-    /// The caller bounds how long it may take.
+    /// Retries while the pipe is busy. The caller must apply a timeout.
     pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
         loop {
             match ClientOptions::new().open(&self.path) {

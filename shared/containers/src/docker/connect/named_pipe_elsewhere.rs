@@ -5,7 +5,7 @@ use std::path::Path;
 use super::stream::Stream;
 use crate::docker::EngineError;
 
-/// There are none here, and no address of one is understood.
+/// A placeholder for systems other than Windows, where `npipe://` addresses are rejected.
 pub(super) struct NamedPipe;
 
 impl NamedPipe {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! ssh: docker's own way, `docker system dial-stdio` on the other host, over one ssh session
-//! that all connections to an engine share.
+//! The ssh transport. Like the docker CLI, it runs `docker system dial-stdio` on the remote host.
+//! All connections to an engine share one ssh session.
 
 #[cfg(not(unix))]
 pub(super) use elsewhere::Ssh;
@@ -26,10 +26,10 @@ mod on_unix {
     use crate::docker::EngineError;
     use crate::docker::connect::stream::Stream;
 
-    /// A master that its program left behind (kill -9) ends by itself after this.
+    /// An ssh control master that outlives this process, as after SIGKILL, exits after this time.
     const MASTER_IDLE_SECONDS: usize = 600;
-    /// A master whose host has gone (three times no answer) ends, so that the next call logs in anew
-    /// instead of waiting for TCP to give up.
+    /// The control master exits after three missed keepalives, so the next call logs in again
+    /// instead of waiting for a TCP timeout.
     const ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
     pub(in crate::docker::connect) struct Ssh {
@@ -104,7 +104,7 @@ mod on_unix {
             let said = if answer.is_empty() {
                 complaint.await.unwrap_or_default()
             } else {
-                // A shell's start-up file, mostly.
+                // Such output usually comes from a shell's start-up file.
                 let text = String::from_utf8_lossy(&answer);
                 let line = text.lines().next().unwrap_or_default();
                 format!("the remote shell printed unexpected output: {line}")
@@ -123,10 +123,10 @@ mod on_unix {
                 return Ok(Arc::clone(session));
             }
             let mut builder = SessionBuilder::default();
-            // A host that nobody accepted yet is for a person to accept, as docker has it.
+            // As with the docker CLI, the user must accept an unknown host key.
             builder
                 .known_hosts_check(KnownHosts::Strict)
-                // In whole seconds, of which none would be no limit.
+                // ssh takes whole seconds, and zero would disable the timeout.
                 .connect_timeout(self.allowed.max(Duration::from_secs(1)))
                 .server_alive_interval(ALIVE_INTERVAL);
             if let Some(idle) = NonZeroUsize::new(MASTER_IDLE_SECONDS) {
@@ -159,7 +159,7 @@ mod on_unix {
         }
     }
 
-    /// ssh's and docker's complaints in one line, without carriage returns.
+    /// Joins the error output of ssh and docker into one line.
     fn one_line(text: &str) -> String {
         let lines: Vec<&str> = text
             .lines()
@@ -173,13 +173,13 @@ mod on_unix {
         }
     }
 
-    /// Ends the answer to a HEAD, which has no body whatever its status.
+    /// A HEAD response never has a body, so it ends with its headers.
     const END: &[u8] = b"\r\n\r\n";
-    /// More than any engine's headers.
     const LONGEST: usize = 16 * 1024;
 
-    /// Waits for a first sign of life. docker has to be started over there and to reach its engine: on
-    /// a busy node that takes seconds, which belong to the connection and not to the first call.
+    /// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a
+    /// busy node, and that time must count towards the connection timeout instead of the first
+    /// call.
     async fn greet(far_end: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
         far_end
             .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
@@ -194,7 +194,7 @@ mod on_unix {
         Ok(answer)
     }
 
-    /// The far end's stdin and stdout as one stream.
+    /// The remote command's stdin and stdout as one stream.
     struct DialStdio {
         stdin: ChildStdin,
         stdout: ChildStdout,

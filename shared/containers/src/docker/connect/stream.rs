@@ -10,11 +10,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::docker::EngineError;
 
-/// What every transport yields.
+/// The byte stream that every transport provides.
 pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
 
-/// A byte stream to an engine as hyper wants it.
+/// Adapts a transport's stream to hyper's I/O traits.
 pub(in crate::docker) struct Stream(TokioIo<Box<dyn TunnelStream>>);
 
 impl Stream {
@@ -57,7 +57,7 @@ impl hyper::rt::Write for Stream {
     }
 }
 
-/// Translates a system error of connecting.
+/// Classifies an I/O error from a connection attempt.
 pub(super) fn translate(name: &str, error: &std::io::Error) -> EngineError {
     use std::io::ErrorKind;
     let host = name.to_owned();

@@ -4,7 +4,6 @@ use tokio::net::TcpStream;
 
 use crate::docker::EngineError;
 
-/// A TCP address.
 pub(super) struct Tcp {
     host: String,
     port: u16,
@@ -23,7 +22,7 @@ impl Tcp {
             .await
             .map_err(|error| {
                 match super::stream::translate(name, &error) {
-                    // A name that does not resolve is no missing socket.
+                    // Here `NotFound` means that the host name did not resolve.
                     EngineError::SocketMissing { host } => EngineError::Connection {
                         host,
                         why: error.to_string(),
@@ -31,7 +30,7 @@ impl Tcp {
                     other => other,
                 }
             })?;
-        // Requests are small and waited for.
+        // Requests are small and the caller waits for each, so do not buffer them.
         let _ = stream.set_nodelay(true);
         Ok(stream)
     }

@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 use super::stream::Stream;
 use crate::docker::EngineError;
 
-/// TLS over TCP, as `dockerd --tlsverify` wants it.
+/// TLS over TCP, for `dockerd --tlsverify`.
 pub(super) struct Tls {
     name: String,
     server: ServerName<'static>,

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use super::stream::Stream;
 use crate::docker::EngineError;
 
-/// A socket on this machine.
 pub(super) struct Unix {
     path: PathBuf,
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// Ports of a running container that clients reach at a port of the host which the engine chose:
-/// `80/tcp at 32768`. A new container gets others, as this one would at its next start.
+/// Lists the published ports whose host port the engine assigned, such as `80/tcp at 32768`. They
+/// change when the container is re-created or restarted.
 pub fn chosen_ports(container: &Value) -> Vec<String> {
     let bound = |list: Option<&Value>| -> BTreeSet<String> {
         let list = list.and_then(Value::as_array).into_iter().flatten();
@@ -18,7 +18,7 @@ pub fn chosen_ports(container: &Value) -> Vec<String> {
     let now = now.and_then(Value::as_object).into_iter().flatten();
     now.filter_map(|(port, list)| {
         let asked = bound(asked.and_then(|asked| asked.get(port)));
-        // One of a range is asked for, too: `8000-8010`.
+        // A port from a range such as `8000-8010` also counts as requested.
         let is_asked =
             |one: &&String| asked.contains(*one) || asked.iter().any(|it| it.contains('-'));
         let now = bound(Some(list));

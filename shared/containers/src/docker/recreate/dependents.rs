@@ -5,8 +5,8 @@ use serde_json::Value;
 use crate::docker::{Engine, EngineError, ListFilter};
 use crate::inspect::Source;
 
-/// The containers that refer to this one by its network, its pid or ipc namespace, its volumes or
-/// a link, each with how: `web (network)`.
+/// Lists the containers that use this one's network, PID or IPC namespace or volumes, or that link
+/// to it. Each entry names the kind of reference, as in `web (network)`.
 pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>, EngineError> {
     let filter = ListFilter {
         all: true,
@@ -23,7 +23,7 @@ pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>,
         }
         let other = match engine.inspect_container(id).await {
             Ok(other) => other,
-            // It went away meanwhile.
+            // The container was removed after it was listed.
             Err(EngineError::NotFound { .. }) => continue,
             Err(error) => return Err(error),
         };
@@ -44,7 +44,7 @@ fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// How `other` refers to a container, if it does.
+/// Returns the kind of reference that `other` has to the given container.
 fn refers(other: &Value, id: &str, name: &str) -> Option<&'static str> {
     let is_own = |word: &str| {
         let word = word.trim_start_matches('/');

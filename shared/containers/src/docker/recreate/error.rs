@@ -4,94 +4,73 @@ use base::error::{Explain, Kind};
 
 use crate::docker::EngineError;
 
-/// Why a container could not be made anew. But for [`NotBack`](Self::NotBack), [`Lost`](Self::Lost)
-/// and [`NotKept`](Self::NotKept) the old container is, or is again, as it was.
+/// A failure to re-create a container. The old container is in its original state, except after
+/// [`Self::NotBack`], [`Self::Lost`] and [`Self::NotKept`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecreateError {
-    /// A step failed; the old container is as it was.
     #[error("{step} failed; \"{name}\" is in its original state")]
     Step {
-        /// What was being done.
         step: String,
-        /// The container.
         name: String,
-        /// Why.
         #[source]
         source: Box<EngineError>,
     },
-    /// The new container did not come up; the old one is back.
     #[error("the new container failed to start; \"{name}\" is in its original state: {why}")]
     NotUp {
-        /// The container.
         name: String,
-        /// Exit code, health, or the deadline; with the end of its log.
+        /// The exit code, health status or timeout, with the end of the log.
         why: String,
     },
-    /// The new container is not what was asked for; the old one is back.
     #[error(
         "the new container differs from the request; \"{name}\" is in its original state: {why}"
     )]
     NotTheSame {
-        /// The container.
         name: String,
-        /// The fields.
+        /// The fields that differ.
         why: String,
     },
-    /// The user stopped it; the old container is back.
     #[error("stopped; \"{name}\" is in its original state")]
     Interrupted {
-        /// The container.
         name: String,
     },
-    /// The container's state does not allow it.
     #[error("\"{name}\" cannot be re-created: {why}")]
     Unfit {
-        /// The container.
         name: String,
-        /// Why not.
         why: String,
-        /// What to do.
         hint: String,
     },
-    /// The old container could not be put back. It is there, under `old`.
     #[error("\"{name}\" could not be restored; it is now named \"{old}\"")]
     NotBack {
-        /// The container.
         name: String,
-        /// Its name now.
+        /// The old container's current name.
         old: String,
-        /// The command that makes it again, where it had `--rm`: of such a one maybe nothing is left.
+        /// The command that re-creates a container with `--rm`, which may no longer exist.
         again: Option<String>,
-        /// Why.
         #[source]
         source: Box<EngineError>,
     },
-    /// All is done but the last step: the old container has not the name it is kept under, or is not
-    /// removed.
+    /// Only the last step failed, which renames or removes the old container.
     #[error("the new container is in place, but the old one still exists as \"{old}\"")]
     NotKept {
-        /// The old container's name now.
+        /// The old container's current name.
         old: String,
-        /// The command that is left to do.
+        /// The command that completes the step.
         rest: String,
-        /// Why.
         #[source]
         source: Box<EngineError>,
     },
-    /// The old container had `--rm`, vanished when its engine restarted and could not be made again.
     #[error(
         "\"{name}\" was created with --rm, was removed when the engine restarted, and could not be re-created"
     )]
     Lost {
-        /// The container.
         name: String,
-        /// The command that makes it again, secrets and all: nothing else knows them any more.
+        /// The command that re-creates the container. It includes secrets, because no other copy of
+        /// them remains.
         again: String,
-        /// Why.
         #[source]
         source: Box<EngineError>,
     },
-    /// The engine could not be asked before anything was changed.
+    /// A call failed before anything was changed.
     #[error(transparent)]
     Engine(#[from] EngineError),
 }

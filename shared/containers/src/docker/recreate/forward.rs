@@ -16,18 +16,16 @@ use super::{Plan, RecreateError, Stop};
 use crate::docker::{Created, Engine, EngineError};
 use crate::inspect::differing_fields;
 
-/// A container that was made anew.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Done {
-    /// ID of the new container.
+    /// The ID of the new container.
     pub id: String,
-    /// Name of the old one; `None` where it was removed.
+    /// The name of the old container, or `None` if it was removed.
     pub old: Option<String>,
-    /// What the engine warned of.
+    /// The engine's warnings.
     pub warnings: Vec<String>,
 }
 
-/// How a forward step ended that did not work.
 enum Broken {
     Stopped,
     Engine(&'static str, EngineError),
@@ -35,8 +33,8 @@ enum Broken {
     NotTheSame(String),
 }
 
-/// Makes the container anew. When a step fails, or the user wants it to `stop`, the old one is put
-/// back. `say` gets one line before each step.
+/// Re-creates a container, and restores the old one after a failure or cancellation. Calls `say`
+/// with a progress line before each step.
 pub async fn recreate(
     engine: &Engine,
     plan: &Plan,
@@ -50,12 +48,12 @@ pub async fn recreate(
     };
     name_is_free(engine, plan).await?;
     policy_can_be_set(engine, plan).await?;
-    // Nothing is touched yet: an image that is gone or a bad option ends it here.
+    // Create first, so that a missing image or invalid option fails before anything has changed.
     say(&format!("creating the new container for \"{}\"", plan.name));
     let (time, new) = match create_next(engine, plan).await {
         Ok(made) => made,
         Err(error) => {
-            // An engine that restarts takes one with --rm along.
+            // The engine may have restarted, which removes a container with --rm.
             if let Some(old) = plan.vanishing.as_ref().filter(|_| is_passing(&error)) {
                 let back = bring_back_lost(engine, &plan.name, &old.request).await;
                 back.map_err(|error| RecreateError::Lost {
@@ -96,7 +94,7 @@ pub async fn recreate(
     })
 }
 
-/// With another name for the new one, that must not be taken.
+/// Refuses a new name that another container already has.
 async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let wanted = &plan.request.name;
     if *wanted == plan.name {
@@ -113,8 +111,8 @@ async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError>
     }
 }
 
-/// podman 4 has no call that changes a container's restart policy: there the old one could not be
-/// kept from coming back beside the new one. Setting the policy that it has shows it.
+/// Refuses if the restart policy cannot be changed, as in Podman 4, because the old container could
+/// then restart alongside the new one. Tests this by setting the current policy.
 async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let (policy, retries) = &plan.policy;
     if !plan.podman || !restarts(policy) {
@@ -126,7 +124,7 @@ async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateE
         .await
     {
         Ok(()) => Ok(()),
-        // It answers so to a path that it does not know.
+        // Podman returns these for an unknown API route.
         Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) => {
             let name = &plan.name;
             Err(RecreateError::Unfit {
@@ -145,9 +143,8 @@ async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateE
     }
 }
 
-/// Creates the new container under a name with the time in it. An engine may still be at work for
-/// a run that was killed in the same second, or a run may have ended in it: then a later second is
-/// taken.
+/// Creates the new container under a temporary name, and returns the timestamp in that name.
+/// Retries with a later timestamp if a killed or finished run used the same second.
 async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), EngineError> {
     let request = dormant(&plan.request);
     let mut attempt = 0;
@@ -159,7 +156,7 @@ async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), 
             by: plan.by.clone(),
         });
         attempt += 1;
-        // The old one will be kept under this name.
+        // The old container's final name must also be free.
         let kept = engine
             .inspect_container(&kept_name(&plan.name, &time))
             .await;
@@ -180,13 +177,13 @@ async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), 
     }
 }
 
-/// How often a rename is tried again that an engine declined between two lives of a container.
 const RENAMES: u32 = 10;
 
-/// Renames the old container, as a rule before anything else is done to it: its new name tells how it was.
+/// Renames the old container. This normally precedes every other change to it, because the new name
+/// records its original state.
 ///
-/// One that crashes again and again is mostly between two lives. Engine 20.10 then still looks for the
-/// network sandbox of the life that ended, and declines (moby `daemon/rename.go`); stopped it needs none.
+/// Docker 20.10 cannot rename a container that is waiting to restart, because it looks for the
+/// previous network sandbox (moby `daemon/rename.go`). Such a container is stopped first.
 async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineError> {
     for _ in 0..RENAMES {
         let error = match engine.rename_container(id, name).await {
@@ -200,13 +197,13 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
         } else if is_passing(&error) || seen.get("RestartCount") == Some(&json!(0)) {
             return Err(error);
         }
-        // Else it has begun its next life since, or it is stopped now.
+        // The container is now stopped or has restarted, so try again.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     engine.rename_container(id, name).await
 }
 
-/// From the created new container to the one that runs in the old one's place.
+/// Replaces the old container with the new one, which has been created but not started.
 async fn steps(
     engine: &Engine,
     plan: &Plan,
@@ -235,8 +232,8 @@ async fn steps(
         let renamed = rename_old(engine, &plan.old_id, &in_flight).await;
         renamed.map_err(at("renaming the old container"))?;
         if !stays_down {
-            // An engine may decline this for a container between two lives, as one that crashes
-            // again and again mostly is (moby `daemon/update.go`); after the stop it must work.
+            // The engine may reject this while a crashing container waits to restart (moby
+            // `daemon/update.go`). In that case it is repeated after the stop.
             let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
             stays_down = set.is_ok();
         }
@@ -245,7 +242,7 @@ async fn steps(
     if plan.up {
         say(&format!("stopping the old container \"{}\"", plan.name));
     }
-    // One that somebody has started meanwhile is stopped too.
+    // Stop it even if `plan.up` is false, because someone may have started it since.
     match engine.stop_container(&plan.old_id, None).await {
         Err(EngineError::NotFound { .. }) if plan.vanishing.is_some() => {}
         other => other.map_err(at("stopping the old container"))?,
@@ -287,7 +284,7 @@ async fn steps(
     }
 }
 
-/// Starts the new container and sees it come up.
+/// Starts the new container and waits until it is ready.
 async fn start(
     engine: &Engine,
     plan: &Plan,
@@ -326,7 +323,7 @@ async fn finish(
     let kept = kept_name(&old.name, &old.time);
     let named = patiently(
         async || match engine.rename_container(&in_flight, &kept).await {
-            // The engine had renamed it and only its answer was lost.
+            // An earlier attempt succeeded, but its response was lost.
             Err(EngineError::NotFound { .. }) => Ok(()),
             other => other,
         },
@@ -345,7 +342,7 @@ async fn finish(
         });
     }
     say("removing the old container");
-    // Its volumes are the new one's now, unless that has fresh ones.
+    // Keep the volumes, which the new container may be using.
     let removed = patiently(
         async || match engine.remove_container(&kept, false, false).await {
             Err(EngineError::NotFound { .. }) => Ok(()),
@@ -364,13 +361,12 @@ async fn finish(
     })
 }
 
-/// Removes a container that was created in vain, as far as it is there.
+/// Removes the container that a failed creation may have left.
 async fn remove_unused(engine: &Engine, name: &str) {
-    // The error that led here is what the user is told.
+    // The caller reports the original error instead.
     let _ = engine.remove_container(name, false, false).await;
 }
 
-/// Waits until a container is gone.
 async fn gone(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..600 {
         match engine.inspect_container(id).await {

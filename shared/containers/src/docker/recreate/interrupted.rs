@@ -10,8 +10,8 @@ use super::recover::{Leftover, leftovers};
 use crate::docker::{Engine, EngineError};
 use crate::inspect::{Changes, InspectError, change_source};
 
-/// Whether the very same command has done its work before it broke off: what it was to take away is gone,
-/// and the old name, too, where it was to give another one.
+/// Returns whether an interrupted run already applied `changes`: a setting that they remove is
+/// gone, or the old name is gone after a rename.
 pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<bool, ShownError> {
     let found = match engine.inspect_named(name).await {
         Ok(found) => found,
@@ -23,10 +23,10 @@ pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<b
     Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
 }
 
-/// The container's name, also where an earlier run has renamed it.
+/// Returns a container's original name, even if an interrupted run renamed it.
 pub async fn own_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
-    // First: without the container of that name the engine takes it for the beginning of an ID, and
-    // `db` may be another one's.
+    // Check this first. The engine treats an unknown name such as `db` as an ID prefix, which could
+    // match another container.
     if !leftovers(engine, container).await?.is_empty() {
         return Ok(container.to_owned());
     }
@@ -38,8 +38,8 @@ pub async fn own_name(engine: &Engine, container: &str) -> Result<String, ShownE
     Ok(parse_in_flight(name).map_or_else(|| name.to_owned(), |old| old.name))
 }
 
-/// A container with `--rm` vanishes when its machine loses power, maybe before an earlier run had a
-/// copy of it: then the successor that never ran is all that is left, and holds its volumes.
+/// Refuses to continue if only an unstarted replacement still holds the container's volumes. This
+/// happens when a power failure removes a container with `--rm` before a run has copied it.
 pub async fn refuse_last_copy(
     engine: &Engine,
     name: &str,

@@ -9,7 +9,7 @@ use super::names::parse_kept;
 use super::recover::ran_since;
 use crate::docker::{Engine, EngineError, ListFilter};
 
-/// The names of the old versions of `containers` that are safe to remove.
+/// Returns the names of the old versions of `containers` that are safe to remove.
 pub async fn removable(
     engine: &Engine,
     containers: &[String],
@@ -39,8 +39,8 @@ pub async fn removable(
     Ok(kept.into_iter().map(|(name, _)| name).collect())
 }
 
-/// A stopped container that an earlier run kept: its name, whose place was taken, and when. A link to
-/// a container gives it a further name, with a slash in it, anywhere in the list.
+/// Returns the current name, original name and timestamp of a stopped container that a run kept.
+/// Skips aliases from links, which contain a slash and can appear anywhere among the names.
 fn kept_one(container: &Value) -> Option<(String, String, String)> {
     let state = container.get("State").and_then(Value::as_str);
     if matches!(state, Some("running" | "paused" | "restarting")) {
@@ -54,7 +54,7 @@ fn kept_one(container: &Value) -> Option<(String, String, String)> {
     })
 }
 
-/// Where none is in its place, the kept one is all that still says how the container was made.
+/// Refuses to remove an old version that is the only remaining record of a container's settings.
 async fn refuse_the_last(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
     match engine.inspect_named(of).await {
         Ok(_) => Ok(()),

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use super::operations::restart_policy;
 use crate::docker::EngineError;
 
-/// What a container has done so far, by its inspect data.
+/// Whether a container has run, according to its inspect data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Life {
-    /// It never ran, or its removal has begun: nothing of it can be missed.
+    /// The container never ran or is being removed, so removing it loses nothing.
     Unused,
-    /// It runs, is paused or between two lives.
+    /// The container is running, paused or restarting.
     Runs,
-    /// It has run and does not now.
+    /// The container has stopped, or its state is unknown.
     Ended,
 }
 
@@ -26,24 +26,23 @@ pub(super) fn life(container: &Value) -> Life {
         return Life::Runs;
     }
     match status {
-        // The second and third are podman's.
+        // "configured" and "initialized" are Podman's states.
         Some("created" | "configured" | "initialized" | "removing" | "dead") => Life::Unused,
         _ => Life::Ended,
     }
 }
 
-/// A container's ID.
 pub(super) fn id_of(container: &Value) -> &str {
     let id = container.get("Id").and_then(Value::as_str);
     id.unwrap_or_default()
 }
 
-/// Whether a container has this restart policy; none is "no".
+/// An empty policy counts as `no`.
 pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool {
     restart_policy(container) == (policy, retries)
 }
 
-/// An answer about something that may be gone.
+/// Converts a "not found" error to `None`.
 pub(super) fn if_there<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
     match answer {
         Ok(found) => Ok(Some(found)),
@@ -65,7 +64,7 @@ mod tests {
             assert_eq!(state(json!({ up: true, "Status": "x" })), Life::Runs);
         }
         assert_eq!(state(json!({"Status": "exited"})), Life::Ended);
-        // Nothing is known of it.
+        // An unknown state must not count as unused.
         assert_eq!(state(json!(null)), Life::Ended);
     }
 

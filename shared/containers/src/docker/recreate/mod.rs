@@ -1,21 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Makes a container anew in a container's place, and puts the old one back if that fails.
+//! Replaces a container with a new one, and restores the old one if that fails.
 //!
-//! There is no journal: all that a later run needs to know stands in names that the engine keeps.
+//! There is no journal. The containers' names record everything that a later run needs.
 //!
-//! 1. The new one is created, not started, as `NAME-next-TIME.BY`, with the restart policy `no`.
-//! 2. The old one is renamed `NAME-before-TIME.POLICY.RETRIES.STATE.NEWID.BY`: from here on its
-//!    name says how it was, which container is to take its place and which machine began it.
-//! 3. The old one's restart policy becomes `no`, and it is stopped.
-//! 4. The new one is renamed `NAME` and started, if the old one ran; it must stay up or become
-//!    healthy, and be what was asked for; then it gets its restart policy.
-//! 5. The old one is renamed `NAME-before-TIME`: done.
+//! 1. Create the new container as `NAME-next-TIME.BY` with the restart policy `no`.
+//! 2. Rename the old one to `NAME-before-TIME.POLICY.RETRIES.STATE.NEWID.BY`. This records its
+//!    original state, its replacement and the machine that started the run.
+//! 3. Set the old container's restart policy to `no`, and stop it.
+//! 4. Rename the new container to `NAME`, and start it if the old one was running. Once it stays up
+//!    or becomes healthy, set its restart policy and compare it with the request.
+//! 5. Rename the old container to `NAME-before-TIME`.
 //!
-//! A run that finds a name of step 2 first ends what was begun ([`recover`]), then begins anew. Where
-//! the new one never ran, the old one goes back to its place; where it runs, it may have served for
-//! weeks: it stays, and the old one is kept as after any run. A container with `--rm` vanishes when it stops: there step 2 makes a stopped copy of it
-//! without `--rm`, which holds its anonymous volumes by name and stands for the old one.
+//! A run that finds a name from step 2 calls [`recover()`] first. If the new container never ran,
+//! the old one is restored. If it is running, it stays, because it may have served for weeks.
+//!
+//! A container with `--rm` is removed when it stops. Step 2 therefore creates a stopped copy
+//! without `--rm`, which holds the anonymous volumes by name and takes the old container's role.
 
 mod chosen_ports;
 mod dependents;

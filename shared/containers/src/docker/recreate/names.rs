@@ -1,62 +1,62 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The names that tell a later run what was going on.
+//! Encodes the progress of a re-creation in container names.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// What the name of an old container in flight says about it.
+/// The state that the old container's name records during a re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InFlight {
-    /// The container's own name.
+    /// The container's original name.
     pub name: String,
-    /// When the work began, `20261122T100000Z`.
+    /// The start of the run, such as `20261122T100000Z`.
     pub time: String,
-    /// Its restart policy, or [`AUTO_REMOVE`].
+    /// The original restart policy, or [`AUTO_REMOVE`].
     pub policy: String,
     /// `MaximumRetryCount`.
     pub retries: i64,
-    /// It was running.
+    /// Whether the container was running.
     pub up: bool,
-    /// The beginning of the new container's ID.
+    /// A prefix of the new container's ID.
     pub new_id: String,
-    /// The machine that began it, eight hexadecimal digits: it alone can tell whether its run is
-    /// over.
+    /// Eight hexadecimal digits that identify the machine that started the run. Only that machine
+    /// can tell whether the run has ended.
     pub by: String,
 }
 
-/// Stands for a restart policy: the old container has `--rm`, this is a copy of it.
+/// Replaces the restart policy in the name of the copy of a container with `--rm`.
 pub const AUTO_REMOVE: &str = "rm";
 
-/// The time as it stands in names, to the second, in UTC.
+/// Formats a time in UTC for use in a name, as in `20261122T100000Z`.
 pub fn stamp(time: Timestamp) -> String {
     time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
-/// What the name of a new container says that has not taken its place yet.
+/// The parts of the new container's temporary name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Next {
-    /// Name of the container whose place it is to take.
+    /// The name of the container to replace.
     pub name: String,
-    /// When the work began.
+    /// The start of the run.
     pub time: String,
-    /// The machine that began it, as in [`InFlight`]. It also keeps people's own `web-next-…` apart.
+    /// See [`InFlight::by`]. It also distinguishes this name from a user's own `web-next-…`.
     pub by: String,
 }
 
-/// Name of the new container until it takes its place.
+/// Returns the new container's temporary name.
 pub fn next_name(next: &Next) -> String {
     let Next { name, time, by } = next;
     format!("{name}-next-{time}.{by}")
 }
 
-/// Name of the old container once the new one has its place.
+/// Returns the old container's name after the re-creation.
 pub fn kept_name(name: &str, time: &str) -> String {
     format!("{name}-before-{time}")
 }
 
-/// Name of the old container while the work goes on.
+/// Returns the old container's name during the re-creation.
 pub fn in_flight_name(old: &InFlight) -> String {
     let InFlight {
         name,
@@ -75,9 +75,9 @@ pub fn in_flight_name(old: &InFlight) -> String {
     )
 }
 
-/// Reads [`in_flight_name`].
+/// Parses an [`in_flight_name`].
 pub fn parse_in_flight(text: &str) -> Option<InFlight> {
-    // The container's own name may have dots: read from the end.
+    // Parse from the end, because the original name may contain dots.
     let mut parts = text.rsplitn(6, '.');
     let by = parts.next().filter(|by| is_hex(by, 8))?;
     let new_id = parts.next().filter(|id| is_hex(id, 12))?;
@@ -105,12 +105,12 @@ pub fn parse_in_flight(text: &str) -> Option<InFlight> {
     })
 }
 
-/// Reads [`kept_name`]: the container's own name and the time.
+/// Parses a [`kept_name`] into the original name and the timestamp.
 pub fn parse_kept(text: &str) -> Option<(String, String)> {
     split(text, "-before-")
 }
 
-/// Reads [`next_name`].
+/// Parses a [`next_name`].
 pub fn parse_next(text: &str) -> Option<Next> {
     let (rest, by) = text.rsplit_once('.').filter(|(_, by)| is_hex(by, 8))?;
     let (name, time) = split(rest, "-next-")?;
@@ -121,7 +121,7 @@ pub fn parse_next(text: &str) -> Option<Next> {
     })
 }
 
-/// Reads [`stamp`].
+/// Parses a [`stamp`].
 pub fn time_of(stamp: &str) -> Option<Timestamp> {
     let time = DateTime::strptime("%Y%m%dT%H%M%SZ", stamp).ok()?;
     Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
@@ -189,7 +189,7 @@ mod tests {
             by: "89abcdef".to_owned(),
         };
         assert_eq!(parse_next(&next_name(&next)), Some(next));
-        // Somebody's own.
+        // Without the machine's id, the name is a user's own.
         assert_eq!(parse_next("web-next-20261122T100000Z"), None);
     }
 }

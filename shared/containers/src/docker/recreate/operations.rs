@@ -57,8 +57,8 @@ pub async fn create(
     Ok(created)
 }
 
-/// Connects a container to the networks of its request that it is not in yet: an engine below API
-/// 1.44 takes one when it is made, and a run may end before it has the others.
+/// Connects a container to the requested networks that it has not joined. Before API 1.44, creation
+/// accepts only one network, and a run can be interrupted before it adds the others.
 pub async fn connect_missing(
     engine: &Engine,
     container: &str,
@@ -121,7 +121,7 @@ mod tests {
         };
         assert_eq!(names(&with(json!({ "a": {} }))), ["b", "c"]);
         assert_eq!(names(&with(json!({ "a": {}, "c": {} }))), ["b"]);
-        // Not connected to the first one, as its network mode says: that is not ours to mend.
+        // The network mode selects the first network, so that one is never connected here.
         assert_eq!(names(&with(json!({ "b": {}, "c": {} }))), [""; 0]);
         assert_eq!(
             names(&with(json!({ "x": { "NetworkID": "2" }, "c": {} }))),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// Folders whose content nobody misses.
+/// Directories that hold no persistent data.
 const PASSING: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/proc", "/sys"];
 
-/// What a container wrote outside its volumes, from `docker diff`: it goes when the container is
-/// removed. A new folder stands for all that is in it. Pure.
+/// Lists the paths in `docker diff` that would be lost with the container, because they are outside
+/// its volumes. A new directory is listed without its contents.
 pub fn own_files(changes: &Value, container: &Value) -> Vec<String> {
     const ADDED: u64 = 1;
     const REMOVED: u64 = 2;
@@ -49,11 +49,11 @@ pub fn own_files(changes: &Value, container: &Value) -> Vec<String> {
     list()
         .filter(|change| kind(change) != Some(REMOVED))
         .filter_map(|change| Some((kind(change)?, path(change)?)))
-        // A changed folder is in the list for what is in it.
+        // A directory is reported as changed whenever its contents change.
         .filter(|(kind, path)| *kind == ADDED || !has_more(path))
         .map(|(_, path)| path)
         .filter(|path| !in_added(path))
-        // The engine makes the places of mounts, and the folders above them.
+        // The engine itself creates mount points and their parents.
         .filter(|path| !mounted.iter().any(|at| at == path || above(path, at)))
         .filter(|path| !PASSING.iter().any(|at| at == path || above(at, path)))
         .collect()

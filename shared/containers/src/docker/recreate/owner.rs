@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Containers that somebody else makes and would make again, or start.
+//! Detects containers that Swarm, Kubernetes, Compose or systemd manages.
 
 use base::error::ShownError;
 use serde_json::Value;
 
-/// Refuses a container that an orchestrator would take for lost or replace; returns a warning
-/// for one that a file describes. One of docker compose is refused unless the old one
-/// is removed at the end: it has the project's labels, which no engine can take from it.
+/// Refuses a container that an orchestrator would replace, and returns a warning for one that a
+/// Compose file or a unit may define. A Compose container requires `removes_old`, because the
+/// project's labels cannot be removed from the old container.
 pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String>, ShownError> {
     let label = |name: &str| {
         container
@@ -35,11 +35,11 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
              /etc/kubernetes/manifests if it is a static pod",
         ));
     }
-    // docker compose attaches all that it makes, also with `up --detach`.
+    // Compose attaches every container, even with `up --detach`.
     if in_foreground(container) && label("com.docker.compose.project").is_none() {
         return Ok(Some("it runs in the foreground; if a systemd unit started it, change the unit too, or the unit will replace the new container".to_owned()));
     }
-    // What `docker compose run` makes is nobody's to start again.
+    // Compose never restarts a container from `docker compose run`.
     let once = label("com.docker.compose.oneoff") == Some("True");
     if let Some(project) = label("com.docker.compose.project").filter(|_| !once) {
         if !removes_old {
@@ -59,7 +59,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
     Ok(None)
 }
 
-/// Whether it runs and a client may hold it: a unit with `docker run` without `--detach`, a terminal.
+/// Returns whether a client, such as a terminal or a unit's `docker run`, may be attached.
 fn in_foreground(container: &Value) -> bool {
     let is = |pointer| container.pointer(pointer).and_then(Value::as_bool) == Some(true);
     is("/State/Running") && (is("/Config/AttachStdout") || is("/Config/AttachStderr"))

@@ -8,51 +8,48 @@ use super::RecreateError;
 use super::operations::restart_policy;
 use crate::inspect::{Request, Source, typed_command};
 
-/// What is left of a container with `--rm` when it has stopped.
+/// The data needed to restore a container with `--rm` after it has stopped.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Vanishing {
-    /// What it is; its volumes are held by name.
+    /// Refers to the container's volumes by name.
     pub request: Request,
-    /// The command that makes it again, for a person to type where nothing else could.
+    /// The equivalent command, which the user can run if the rollback fails.
     pub command: String,
 }
 
-/// What is to be done with one container. Pure data.
+/// Describes the re-creation of one container.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
-    /// ID of the old container.
     pub old_id: String,
-    /// Its name, which the new one gets.
+    /// The old container's name.
     pub name: String,
-    /// What the new one is to be; its volumes are held by name.
+    /// The new container's settings, which refer to its volumes by name.
     pub request: Request,
-    /// The old one vanishes with its anonymous volumes when it stops (`--rm`): what makes it again.
-    /// One that does not run has nothing to vanish at.
+    /// Set if the old container is running with `--rm`, so that stopping it removes it and its
+    /// anonymous volumes.
     pub vanishing: Option<Vanishing>,
-    /// The old one runs.
+    /// Whether the old container is running.
     pub up: bool,
-    /// The new one is started: the old one runs, or it was asked for.
+    /// Whether to start the new container.
     pub start: bool,
-    /// Its restart policy: name and `MaximumRetryCount`.
+    /// The old container's restart policy and `MaximumRetryCount`.
     pub policy: (String, i64),
-    /// The engine takes several networks in one request (API 1.44).
+    /// Whether the engine accepts several networks in one request (API 1.44).
     pub all_networks: bool,
-    /// It is podman, which may be unable to change a restart policy.
+    /// Whether the engine is Podman, which may be unable to change a restart policy.
     pub podman: bool,
-    /// The new one's anonymous volumes are fresh.
+    /// Whether the new container gets new anonymous volumes.
     pub fresh_volumes: bool,
-    /// How long the new one may take to become healthy; `None`: as long as its health check needs.
+    /// How long the new container may take to become healthy. Its health check sets the default.
     pub healthy_within: Option<Duration>,
-    /// How long one without a health check must stay up.
+    /// How long a container without a health check must stay up.
     pub stay_up: Duration,
-    /// Remove the old one at the end.
     pub remove_old: bool,
-    /// The machine that does it, eight hexadecimal digits.
+    /// Eight hexadecimal digits that identify this machine.
     pub by: String,
 }
 
 impl Plan {
-    /// A plan from the old container as it is and the request for the new one.
     pub fn new(old: &Source, request: Request) -> Result<Self, RecreateError> {
         let text = |pointer: &str| {
             old.container
@@ -115,8 +112,7 @@ impl Plan {
     }
 }
 
-/// `request` with a restart policy that does nothing: a container that waits for its turn must not
-/// be started by an engine that restarts.
+/// Disables the restart policy, so that an engine restart cannot start the container too early.
 pub(super) fn dormant(request: &Request) -> Request {
     let mut request = request.clone();
     let policy = json!({ "Name": "no", "MaximumRetryCount": 0 });
@@ -147,7 +143,7 @@ mod tests {
         let plan = |source: &Source| Plan::new(source, Request::from_source(source));
         let command = plan(&with(true, true))?.vanishing.map(|it| it.command);
         let command = command.unwrap_or_default();
-        // It ran in the foreground; typed again, it leaves the shell free.
+        // The command detaches even though the container ran in the foreground.
         assert!(
             command.starts_with("docker run --detach --name web --rm "),
             "{command}"

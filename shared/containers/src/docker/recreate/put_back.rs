@@ -12,12 +12,12 @@ use super::{Plan, RecreateError};
 use crate::docker::{ApiVersion, Engine, EngineError};
 use crate::inspect::Request;
 
-/// Puts the old container back as it was. Every step looks at the world first and may be done
-/// twice, so that it works from any point at which the forward way broke off.
+/// Restores the old container. Every step checks the current state and can be repeated, so this
+/// works wherever the re-creation stopped.
 ///
-/// `plan` is there where the run that made the new container does it itself: that run knows that
-/// nothing else was done with it. It also knows what an old one with `--rm` was: an engine that
-/// restarts takes it along, maybe before there is a copy of it.
+/// A run that rolls back its own work passes `plan`. It knows that nobody else has used the new
+/// container. It also has the settings of a container with `--rm`, which an engine restart can
+/// remove before it has been copied.
 pub(super) async fn put_back(
     engine: &Engine,
     old: &InFlight,
@@ -49,23 +49,21 @@ pub(super) async fn put_back(
         })
 }
 
-/// Gives the old container its restart policy and its name back, and tells its ID.
+/// Restores the old container's restart policy and name, and returns its ID.
 async fn take_back(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
     let in_flight = in_flight_name(old);
     let Some(found) = if_there(engine.inspect_container(&in_flight).await)? else {
-        // It has its name already, or still.
+        // The container was never renamed, or has already been renamed back.
         let found = engine.inspect_named(&old.name).await?;
         return Ok(id_of(&found).to_owned());
     };
-    // Before the rename: the name alone knows the policy. Only where it was changed: podman 4 has no
-    // such call.
+    // Restore the policy first, because only the temporary name records it.
     ensure_restart_policy(engine, &found, (&old.policy, old.retries)).await?;
     engine.rename_container(&in_flight, &old.name).await?;
     Ok(id_of(&found).to_owned())
 }
 
-/// Brings a container with `--rm` back that an engine's restart took along before anything of it
-/// was touched.
+/// Restores a container with `--rm` that an engine restart removed before the run changed it.
 pub(super) async fn bring_back_lost(
     engine: &Engine,
     name: &str,
@@ -84,7 +82,7 @@ pub(super) async fn bring_back_lost(
     .await
 }
 
-/// Does it until it works: a port or an address of the new one may need a moment to become free.
+/// Tries up to five times, because the new container's ports and addresses may be released late.
 async fn stubbornly(
     mut work: impl AsyncFnMut() -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
@@ -106,8 +104,8 @@ async fn takes_all_networks(engine: &Engine) -> Result<bool, EngineError> {
     Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
 }
 
-/// Starts a container until it runs for a moment: a stop that was under way when the forward way
-/// broke off may still take effect after the first start.
+/// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
+/// can still take effect after the first start.
 async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..8 {
         engine.start_container(id).await?;
@@ -116,22 +114,22 @@ async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
             return Ok(());
         }
     }
-    // It ends by itself, as it did before: what it was is what it is.
+    // The container exits by itself, as it did before the run.
     Ok(())
 }
 
-/// Removes the new container of an earlier run, unless it has run: nobody knows what it has done since.
+/// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
 async fn remove_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
     match if_there(engine.inspect_container(&old.new_id).await)? {
         Some(new) if life(&new) == Life::Unused => {
-            // Without force: the engine declines where somebody starts it in this moment.
+            // Without force, the engine refuses if someone has just started the container.
             if_there(engine.remove_container(&old.new_id, false, false).await).map(drop)
         }
         _ => Ok(()),
     }
 }
 
-/// Removes the new container that this very run made, however far it came.
+/// Removes the new container that this run created, whatever its state.
 async fn remove_new(
     engine: &Engine,
     old: &InFlight,
@@ -139,7 +137,7 @@ async fn remove_new(
 ) -> Result<(), EngineError> {
     let new = if_there(engine.inspect_container(&old.new_id).await)?;
     if new.is_some_and(|new| life(&new) == Life::Runs) {
-        // It may be writing to the volumes that the old one gets back: it ends in its own way first.
+        // Stop it gracefully, because it may be writing to the old container's volumes.
         match engine.stop_container(&old.new_id, None).await {
             Err(error) if is_passing(&error) => return Err(error),
             _ => {}
@@ -149,7 +147,7 @@ async fn remove_new(
         .remove_container(&old.new_id, fresh_volumes, true)
         .await
     {
-        // Gone, or going: one with --rm removes itself.
+        // A container with --rm may already be removing itself.
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
     }
@@ -163,8 +161,7 @@ async fn remove_new(
     Err(EngineError::InConflict { message })
 }
 
-/// The old container had `--rm` and is gone: what was saved of it, or else its stopped copy, says
-/// what it was.
+/// Restores a container with `--rm` from the saved request, or else from its stopped copy.
 async fn bring_back_vanished(
     engine: &Engine,
     old: &InFlight,
@@ -172,13 +169,13 @@ async fn bring_back_vanished(
 ) -> Result<(), EngineError> {
     let copy = in_flight_name(old);
     let found = if_there(engine.inspect_named(&old.name).await)?;
-    // One that never ran is not the old one: an attempt made it, and may have ended too early.
+    // A container that never ran comes from an earlier rollback, and may be incomplete.
     let request = match saved {
         _ if found.as_ref().is_some_and(|one| life(one) != Life::Unused) => None,
         Some(saved) => Some(saved.clone()),
         None => of_copy(engine, &copy).await?,
     };
-    // The old one itself, which may have stopped a moment ago and be about to vanish.
+    // The original container may have just stopped and be about to be removed.
     let is_old = found.is_some() && request.is_none();
     let id = match (found, request) {
         (Some(found), request) => {
@@ -192,24 +189,24 @@ async fn bring_back_vanished(
             let all_networks = takes_all_networks(engine).await?;
             create(engine, &old.name, &request, all_networks).await?.id
         }
-        // Neither is there: an earlier attempt came to its end.
+        // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };
     if old.up {
         engine.start_container(&id).await?;
         tokio::time::sleep(MOMENT).await;
         match engine.inspect_container(&id).await {
-            // The copy has done its part.
+            // The copy is no longer needed.
             Ok(now) if life(&now) == Life::Runs => {}
             Err(EngineError::NotFound { .. }) if !is_old => return Ok(()),
             other => return other.map(drop),
         }
     }
-    // Without force: the copy never runs, unless somebody starts it.
+    // Do not force the removal, in case someone has started the copy.
     if_there(engine.remove_container(&copy, false, false).await).map(drop)
 }
 
-/// What the stopped copy of a container with `--rm` says that it was, where there is a copy.
+/// Derives the original request of a container with `--rm` from its copy, if the copy exists.
 async fn of_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
     let Some(source) = if_there(engine.source(copy).await)? else {
         return Ok(None);

@@ -16,17 +16,17 @@ use super::put_back::put_back;
 use super::retry::patiently;
 use crate::docker::{Engine, EngineError, ListFilter};
 
-/// What an earlier run left of its work.
+/// A container that an interrupted run left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leftover {
-    /// It broke off in the middle: this is the old container.
+    /// The old container, under its temporary name.
     InFlight(InFlight),
-    /// It had only created the new container, which never ran.
+    /// A new container that never ran.
     Unused(Next),
 }
 
 impl Leftover {
-    /// When the run began, and the machine that began it.
+    /// Returns the run's timestamp and the id of the machine that started it.
     pub fn begun(&self) -> (&str, &str) {
         match self {
             Self::InFlight(old) => (&old.time, &old.by),
@@ -35,16 +35,16 @@ impl Leftover {
     }
 }
 
-/// How the work of a run that broke off is brought to its end.
+/// How to finish an interrupted run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Nothing has served since: the old container goes back to its place.
+    /// No replacement is running, so the old container is restored.
     Back,
-    /// Another one serves: it stays, and the old one is kept as after any run.
+    /// A replacement is running and stays. The old container is kept as after a normal run.
     Forward,
 }
 
-/// What earlier runs left for the container `name`.
+/// Lists what interrupted runs left behind for the container `name`.
 pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, EngineError> {
     Ok(left_for(&every_container(engine).await?, name))
 }
@@ -68,7 +68,7 @@ fn left_for(list: &[Value], name: &str) -> Vec<Leftover> {
             found.push(Leftover::Unused(next));
         }
     }
-    // The old one goes back first: putting it back removes the new one under any name.
+    // Handle the old container first, because its rollback also removes the new one.
     found.sort_by_key(|one| matches!(one, Leftover::Unused(_)));
     found
 }
@@ -81,14 +81,14 @@ fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
     names.map(move |name| (name.trim_start_matches('/'), state.unwrap_or_default()))
 }
 
-/// What an engine made late for a run of this machine that was killed: it never ran and nobody needs
-/// it. What another machine began is that machine's.
+/// Removes the unstarted containers that the engine finished creating after a run on this machine
+/// was killed. Other machines' containers are left alone.
 pub(super) async fn sweep(engine: &Engine, done: &InFlight) {
     let Ok(list) = every_container(engine).await else {
         return;
     };
     for name in made_late(&list, done) {
-        // The next run tries it again.
+        // The next run retries a failed removal.
         let _ = engine.remove_container(&name, false, false).await;
     }
 }
@@ -107,29 +107,29 @@ fn made_late(list: &[Value], done: &InFlight) -> Vec<String> {
         .collect()
 }
 
-/// The containers that a run had to do with, as they are now.
+/// The current inspect data of the containers of an interrupted run.
 #[derive(Debug, Default)]
 struct Seen {
-    /// The old one under the name of its flight; with `--rm` its copy.
+    /// The old container under its temporary name, or its copy if it had `--rm`.
     old: Option<Value>,
-    /// The new one, whatever it is called.
+    /// The new container, under any name.
     new: Option<Value>,
-    /// Whatever has the old one's own name.
+    /// The container that now has the original name.
     holder: Option<Value>,
 }
 
-/// Why only a person can tell which container goes on.
+/// A reason why the user must choose which container to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Doubt {
-    /// The old one and another one run.
+    /// Both the old container and a replacement are running.
     BothRun,
-    /// What has the name now is down, or was made by somebody else.
+    /// The container with the original name has stopped, or someone else created it.
     Down,
     /// Somebody has started the copy of a container with `--rm`.
     CopyRan,
 }
 
-/// How a run that broke off is to be ended. Refuses where only a person can tell.
+/// Decides how to finish an interrupted run, and refuses if the user must choose.
 pub async fn ending(engine: &Engine, old: &InFlight) -> Result<Ending, RecreateError> {
     let in_flight = in_flight_name(old);
     let seen = Seen {
@@ -140,7 +140,7 @@ pub async fn ending(engine: &Engine, old: &InFlight) -> Result<Ending, RecreateE
     judge(old, &seen).map_err(|doubt| refusal(old, doubt))
 }
 
-/// The name alone says only how far the run had come: what has served since is seen from the world.
+/// Decides from the containers' states, because their names do not show what has run since.
 fn judge(old: &InFlight, seen: &Seen) -> Result<Ending, Doubt> {
     let auto_remove = old.policy == AUTO_REMOVE;
     let runs = |one: Option<&Value>| one.is_some_and(|one| life(one) == Life::Runs);
@@ -149,7 +149,7 @@ fn judge(old: &InFlight, seen: &Seen) -> Result<Ending, Doubt> {
         return Err(Doubt::CopyRan);
     }
     let is_new = |one: &Value| id_of(one).starts_with(&old.new_id);
-    // The copy was made while the old one still had its place.
+    // Only the original container is older than its copy.
     let is_old = |one: &Value| copy.is_some_and(|copy| made_at(one) < made_at(copy));
     let holder = seen.holder.as_ref();
     let holder = holder.filter(|holder| is_new(holder) || !is_old(holder));
@@ -162,7 +162,7 @@ fn judge(old: &InFlight, seen: &Seen) -> Result<Ending, Doubt> {
     }
     match holder {
         None => Ok(Ending::Back),
-        // The new one, or an attempt to put one with `--rm` back.
+        // This is the new container, or an unfinished rollback of a container with `--rm`.
         Some(one) if life(one) == Life::Unused && (auto_remove || is_new(one)) => Ok(Ending::Back),
         Some(_) => Err(Doubt::Down),
     }
@@ -204,7 +204,7 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
     RecreateError::Unfit { name, why, hint }
 }
 
-/// Ends what earlier runs left; nothing to do is no error. A container that has run is never removed.
+/// Completes or rolls back interrupted runs. Never removes a container that has run.
 pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), RecreateError> {
     for leftover in leftovers {
         match leftover {
@@ -223,7 +223,7 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
     Ok(())
 }
 
-/// What the run had not come to yet: the restart policies, and the old one's name.
+/// Performs the remaining steps: sets both restart policies and renames the old container.
 async fn go_forward(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
     let new = if_there(engine.inspect_container(&old.new_id).await)?;
     if old.policy != AUTO_REMOVE
@@ -243,12 +243,11 @@ async fn go_forward(engine: &Engine, old: &InFlight) -> Result<(), EngineError> 
     engine.rename_container(&in_flight, &kept).await
 }
 
-/// Between the time in a kept container's name and the moment in which it was stopped, one that
-/// crashes again and again may still begin a life; and the clocks of two machines differ.
+/// Allows for clock skew, and for a crashing container that restarts between the timestamp in its
+/// name and its stop.
 const MARGIN: Duration = Duration::from_secs(60);
 
-/// Whether a kept container was started again after it had been put aside at `time`, as its name
-/// says: then somebody has gone back to it.
+/// Returns whether someone started a kept container after it was replaced at `time`.
 pub fn ran_since(container: &Value, time: &str) -> bool {
     let started = container.pointer("/State/StartedAt");
     let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);
@@ -290,7 +289,7 @@ mod tests {
         const OTHER: &str = "bbbbbbbbbbbb";
         let always = in_flight("always");
         for (old, new, holder, ending) in [
-            // Killed before the new one ran.
+            // The run was killed before the new container started.
             (
                 one(OLD, "running", 0),
                 one(NEW, "created", 1),
@@ -304,14 +303,14 @@ mod tests {
                 Ok(Ending::Back),
             ),
             (one(OLD, "exited", 0), None, None, Ok(Ending::Back)),
-            // Killed after that: it may have served for weeks.
+            // The run was killed later, so the new container may have served for weeks.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "running", 1),
                 one(NEW, "running", 1),
                 Ok(Ending::Forward),
             ),
-            // With another name for the new one.
+            // The new container has a different name.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "running", 1),
@@ -324,7 +323,7 @@ mod tests {
                 one(NEW, "exited", 1),
                 Err(Doubt::Down),
             ),
-            // Set aside by hand.
+            // The user renamed the new container.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "exited", 1),
@@ -337,7 +336,7 @@ mod tests {
                 one(NEW, "running", 1),
                 Err(Doubt::BothRun),
             ),
-            // Somebody has made another one by hand.
+            // The user created another container.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "created", 1),
@@ -356,7 +355,7 @@ mod tests {
         }
         let vanishing = in_flight(AUTO_REMOVE);
         for (old, new, holder, ending) in [
-            // The old one itself, still in its place beside its copy.
+            // The original container still exists beside its copy.
             (
                 one(OLD, "created", 2),
                 one(NEW, "created", 1),
@@ -364,7 +363,7 @@ mod tests {
                 Ok(Ending::Back),
             ),
             (one(OLD, "created", 2), None, None, Ok(Ending::Back)),
-            // An attempt to put it back was killed.
+            // A rollback was killed.
             (
                 one(OLD, "created", 2),
                 None,
@@ -396,7 +395,7 @@ mod tests {
         let error = refusal(&in_flight("no"), Doubt::Down);
         assert_eq!(error.kind(), Kind::Refused);
         let hint = error.hint().unwrap_or_default();
-        // Not by a new name for the old one: that has the restart policy which the new one is to get.
+        // The hint must not rename the old container, whose name records the restart policy.
         let (forward, back) = ("`docker start web`", "`docker rename web web-aside`");
         assert!(hint.contains(forward) && hint.contains(back), "{hint}");
     }

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use crate::docker::EngineError;
 
-/// How long an engine that restarts is waited for.
+/// How long to wait for an engine to restart.
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Whether the engine was not reached, or did not finish: the same call may work in a moment.
+/// Returns whether the call failed in transport, so that a retry may succeed.
 pub(super) fn is_passing(error: &EngineError) -> bool {
     matches!(
         error,
@@ -21,7 +21,7 @@ pub(super) fn is_passing(error: &EngineError) -> bool {
     )
 }
 
-/// Calls until the engine answers. For steps that can be done twice.
+/// Retries an idempotent call until the engine responds.
 pub(super) async fn patiently<T>(
     mut call: impl AsyncFnMut() -> Result<T, EngineError>,
 ) -> Result<T, EngineError> {

@@ -10,11 +10,10 @@ use crate::inspect::mask_text;
 
 const POLL: Duration = Duration::from_millis(200);
 
-/// The least that a health check gets.
 const LEAST: Duration = Duration::from_secs(120);
 
-/// How long a container's health check may take to come to a verdict: all its attempts after the
-/// start period. Zero stands for the engine's defaults (moby `daemon/health.go`).
+/// Returns the time that a health check needs for its start period and all its retries. A setting
+/// of zero means the engine's default (moby `daemon/health.go`).
 fn time_of_health_check(container: &Value) -> Duration {
     let number = |key: &str| {
         let check = container.pointer("/Config/Healthcheck");
@@ -29,8 +28,8 @@ fn time_of_health_check(container: &Value) -> Duration {
     all.max(LEAST)
 }
 
-/// Watches a container that was just started. `Ok(None)` when it became healthy, or stayed up
-/// where it has no health check; `Ok(Some)` says why not.
+/// Waits until a started container is healthy or, without a health check, has stayed up. Returns
+/// `None` on success, or else the reason for the failure.
 pub(super) async fn comes_up(
     engine: &Engine,
     id: &str,
@@ -75,7 +74,7 @@ pub(super) async fn comes_up(
     }
 }
 
-/// The end of its log, where there is one, for the error's text.
+/// Formats the last lines of a container's log as the suffix of an error message.
 async fn last_words(engine: &Engine, id: &str) -> String {
     match engine.logs_tail(id, 3, None).await {
         Ok(lines) if !lines.is_empty() => {

@@ -9,10 +9,10 @@ use super::environment;
 use crate::inspect::json::{at, text, texts};
 use crate::inspect::{InspectError, Source};
 
-/// The words that run: entrypoint, then command.
+/// The entrypoint followed by the command.
 struct Words {
     words: Vec<String>,
-    /// How many of them are the entrypoint.
+    /// The number of words that belong to the entrypoint.
     entrypoint: usize,
     had_cmd: bool,
 }
@@ -46,7 +46,7 @@ fn store(source: &mut Source, words: &Words) {
             config.insert("Entrypoint".to_owned(), json!(entrypoint));
         }
         if words.had_cmd || !cmd.is_empty() {
-            // An empty command is none, as docker's client sends it.
+            // The docker CLI sends null for an empty command.
             let cmd = if cmd.is_empty() {
                 Value::Null
             } else {
@@ -57,19 +57,19 @@ fn store(source: &mut Source, words: &Words) {
     }
 }
 
-/// Where an argument stands.
+/// One occurrence of an argument in the command line.
 struct Found {
-    /// The word that begins it.
+    /// The index of its first word.
     index: usize,
     /// The name with its dashes.
     dashed: String,
-    /// The value is the next word.
+    /// Whether the value is the next word.
     separate: bool,
     /// The value; `None` for a switch.
     value: Option<String>,
 }
 
-/// Programs that only start another one and stay its parent.
+/// Init programs, which run the real program as their child.
 const INITS: [&str; 5] = [
     "tini",
     "tini-static",
@@ -77,15 +77,14 @@ const INITS: [&str; 5] = [
     "dumb-init",
     "catatonit",
 ];
-/// Their options that take the next word (`tini -h`, `dumb-init --help`).
+/// The init programs' options that take a value (`tini -h`, `dumb-init --help`).
 const INIT_VALUES: [&str; 4] = ["-p", "-e", "-r", "--rewrite"];
 
 fn file_name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or_default()
 }
 
-/// Where the program stands whose arguments are meant: in `tini -- etcd --name n1` not at the
-/// beginning, and the `--` is not its own.
+/// Returns the index of the real program, skipping a prefix such as `tini --`.
 fn program(words: &[String]) -> usize {
     let mut at = 0;
     while words
@@ -103,7 +102,7 @@ fn program(words: &[String]) -> usize {
     at
 }
 
-/// All places of `name` behind the program, up to a lone `--`.
+/// Finds every occurrence of `name` between the program and a lone `--`.
 fn find(words: &[String], name: &str) -> Vec<Found> {
     let mut found = Vec::new();
     let before = program(words) + 1;
@@ -142,7 +141,7 @@ fn find(words: &[String], name: &str) -> Vec<Found> {
     found
 }
 
-/// Whether a word behind an option is its value: also a number below zero, and `-` for stdin.
+/// Returns whether the word after an option is its value. Negative numbers and `-` are values.
 fn is_value(word: &str) -> bool {
     match word.strip_prefix('-') {
         None => true,
@@ -150,8 +149,7 @@ fn is_value(word: &str) -> bool {
     }
 }
 
-/// Whether the argument stands inside a shell command or another list in one word, which is not
-/// taken apart.
+/// Returns whether the argument is inside one word, such as a shell command, which is not edited.
 fn is_within_a_word(words: &[String], name: &str) -> bool {
     let is_argument = |part: &str| {
         let part = part.trim_start_matches(['"', '\'', '(']);
@@ -165,8 +163,8 @@ fn is_within_a_word(words: &[String], name: &str) -> bool {
         .any(is_argument)
 }
 
-/// Names of variables that set the argument: the program's name before it, or `ETCD_` where etcd runs
-/// through a script. Others have such variables to find an etcd.
+/// Returns the container's variables that set the argument. Their prefix is the program's name, or
+/// `ETCD_` if a script runs etcd. Other programs use `ETCD_` variables to locate etcd.
 fn variables(source: &Source, name: &str) -> Vec<String> {
     let upper = |text: &str| text.to_uppercase().replace(['-', '.'], "_");
     let words = words_of(source).words;
@@ -280,8 +278,8 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
     }
 }
 
-/// [`find`], or an error where the argument stands in a place that cannot be changed: a variable for it
-/// would be changed in vain.
+/// Like [`find`], but fails if the argument is inside a shell command, where it would override a
+/// changed variable.
 fn find_all(source: &Source, words: &[String], name: &str) -> Result<Vec<Found>, InspectError> {
     let found = find(words, name);
     if found.is_empty() && is_within_a_word(words, name) {
@@ -400,7 +398,7 @@ mod tests {
             set(&mut one, "deb", "1"),
             Err(InspectError::NoMatch { .. })
         ));
-        // The variable would be changed in vain.
+        // Changing the variable would have no effect.
         let env = ["ETCD_STATE=new"];
         let mut shell = source(&["sh", "-c"], &["set -e\nexec etcd --state=new"], &env);
         let Err(InspectError::NoMatch {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One thing that was changed.
+/// One applied change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changed {
     /// The field, such as `Config.Cmd`.
     pub field: String,
-    /// What stood there; `None` where nothing did.
+    /// The old value, or `None` if it was absent.
     pub from: Option<String>,
-    /// What stands there now; `None` where nothing does.
+    /// The new value, or `None` if it was removed.
     pub to: Option<String>,
 }

@@ -7,7 +7,7 @@ use super::{arguments, environment};
 use crate::inspect::json::at;
 use crate::inspect::{InspectError, Request, Source};
 
-/// What the user wants to be different.
+/// The changes that the user requested.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
     /// `--set-arg NAME=VALUE`.
@@ -20,14 +20,11 @@ pub struct Changes {
     pub unset_env: Vec<String>,
     /// `--set-label NAME=VALUE`.
     pub set_labels: Vec<(String, String)>,
-    /// `--image`.
     pub image: Option<String>,
-    /// `--name`.
     pub name: Option<String>,
 }
 
 impl Changes {
-    /// Whether nothing is to be changed.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -44,8 +41,8 @@ pub fn parse_pair(text: &str) -> Result<(String, String), InspectError> {
     }
 }
 
-/// A container's name that an engine takes (moby `daemon/names`): a run that stops a container for
-/// a name that cannot be given stops it for nothing.
+/// Validates a container name (moby `daemon/names`), so that an invalid one fails before any
+/// container is stopped.
 pub fn parse_name(text: &str) -> Result<String, InspectError> {
     let sound = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric());
@@ -59,8 +56,8 @@ pub fn parse_name(text: &str) -> Result<String, InspectError> {
     })
 }
 
-/// Changes arguments, environment and labels of the container's data. Says what it changed;
-/// an argument or variable that is nowhere is an error.
+/// Changes the arguments, environment and labels in the inspect data, and returns the changes.
+/// Fails if an argument or variable does not exist.
 pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Changed>, InspectError> {
     let mut changed = Vec::new();
     for (name, value) in &changes.set_args {
@@ -104,7 +101,7 @@ pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Chang
     Ok(changed)
 }
 
-/// Changes image and name of the request. What the old image gave follows the new one.
+/// Changes the request's image and name. Inherited settings then come from the new image.
 pub fn change_request(request: &mut Request, changes: &Changes) -> Vec<Changed> {
     let mut changed = Vec::new();
     for (field, slot, wanted) in [

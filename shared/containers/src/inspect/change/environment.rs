@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--set-env` and `--unset-env`, without pinning what the image gives.
+//! Applies `--set-env` and `--unset-env`. Variables inherited from the image stay inherited.
 
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ pub(super) fn get(source: &Source, name: &str) -> Option<String> {
     own(source).into_iter().find(|entry| key(entry) == name)
 }
 
-/// Stores the user's part, completed by the image as the engine completes it.
+/// Stores the user's variables followed by the inherited ones, as the engine does.
 fn store(source: &mut Source, asked: Vec<String>) {
     let mut env = asked;
     for entry in of_image(source) {
@@ -50,7 +50,7 @@ pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
     let from = get(source, name);
     let to = format!("{name}={value}");
     let (mut asked, _) = env_asked_for(&own(source), &of_image(source));
-    // One stays: of several the last one counts, or the first, as the program likes.
+    // Remove duplicates, because programs differ in which one they use.
     let place = asked.iter().position(|entry| key(entry) == name);
     asked.retain(|entry| key(entry) != name);
     asked.insert(place.unwrap_or(asked.len()), to.clone());
@@ -74,7 +74,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectE
     };
     let (mut asked, _) = env_asked_for(&own(source), &of_image(source));
     asked.retain(|entry| key(entry) != name);
-    // A bare name is how docker takes away what the image sets.
+    // In Docker, a name without a value unsets a variable of the image.
     let inherited = of_image(source).iter().any(|entry| key(entry) == name);
     if inherited {
         asked.push(name.to_owned());

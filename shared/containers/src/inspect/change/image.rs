@@ -6,8 +6,8 @@ use crate::inspect::json::{at, is_empty, of};
 use crate::inspect::merge::{Words, completed, merged, strings};
 use crate::inspect::{Request, Source};
 
-/// The container's data as it will be when its request is made from another image: what the old
-/// image gave follows the new one, as the engine merges them (moby `daemon/commit.go`, `merge`).
+/// Predicts a container's inspect data on another image, by merging the request with that image as
+/// the engine does (moby `daemon/commit.go`, `merge`).
 pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
     let given = at(image, "Config");
     let mut made = source.clone();
@@ -19,7 +19,7 @@ pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
         config.insert("Image".to_owned(), json!(request.image));
         for (key, value) in config_of(&request.config, given) {
             let before = of(config, key);
-            // Null, nothing and absence are no difference here.
+            // Treat null, empty and absent values as equal.
             if !(is_empty(before) && is_empty(&value)) {
                 config.insert(key.to_owned(), value);
             }
@@ -29,7 +29,7 @@ pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
     made
 }
 
-/// The fields of `Config` that an image has a part in.
+/// Merges the fields of `Config` that an image can provide.
 fn config_of(asked: &Map<String, Value>, given: &Value) -> Vec<(&'static str, Value)> {
     let mut fields = Vec::new();
     for key in ["User", "WorkingDir", "StopSignal", "Shell"] {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Changes on the way from a container to its command.
+//! Applies the user's changes to a container's settings.
 
 mod arguments;
 mod changed;

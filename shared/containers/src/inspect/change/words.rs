@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A container's words as a whole, for a change that is more than one argument.
+//! Reads and replaces a container's whole entrypoint, command and environment.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +11,17 @@ use crate::inspect::Source;
 use crate::inspect::json::at;
 use crate::inspect::merge::{env_asked_for, strings};
 
-/// What a container's process is started with, merged with what its image gives.
+/// The settings that start a container's process, including those inherited from its image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StartWords {
-    /// `Config.Entrypoint`; empty where there is none.
+    /// `Config.Entrypoint`, which may be empty.
     pub entrypoint: Vec<String>,
     /// `Config.Cmd`.
     pub command: Vec<String>,
-    /// `Config.Env`: `NAME=value`, or a name alone that takes away what the image sets.
+    /// `Config.Env`. An entry is `NAME=value`, or a bare name that unsets a variable of the image.
     pub environment: Vec<String>,
 }
 
-/// The words of a container.
 pub fn start_words(source: &Source) -> StartWords {
     let config = at(&source.container, "Config");
     let list = |key| strings(at(config, key)).unwrap_or_default();
@@ -33,8 +32,8 @@ pub fn start_words(source: &Source) -> StartWords {
     }
 }
 
-/// Gives the container other words. What the image gives is not pinned, and a variable of the image
-/// that is not among them is taken away.
+/// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
+/// image's variables that `words` omits are unset.
 pub fn set_start_words(source: &mut Source, words: &StartWords) {
     let environment = environment(source, &words.environment);
     let Some(config) = source
@@ -49,7 +48,7 @@ pub fn set_start_words(source: &mut Source, words: &StartWords) {
     set_list(config, "Env", &environment);
 }
 
-/// None at all and an empty list are told apart where nothing else changes.
+/// Writes a list only if it changed, which preserves the difference between null and empty.
 fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
     let before = config.get(key).and_then(strings).unwrap_or_default();
     if before != words {
@@ -57,7 +56,7 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
     }
 }
 
-/// `wanted` in the engine's order: the user's part, then what the image completes it with.
+/// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
 fn environment(source: &Source, wanted: &[String]) -> Vec<String> {
     let (before, image) = (own(source), of_image(source));
     let (asked, _) = env_asked_for(&before, &image);
@@ -68,7 +67,7 @@ fn environment(source: &Source, wanted: &[String]) -> Vec<String> {
     let still = |entry: &&String| new.contains(key(entry));
     let of_user = asked.iter().filter(still).count().min(kept.len());
     let (of_user, inherited) = kept.split_at(of_user);
-    // The engine completes from the image what is missing, unless its name stands there alone.
+    // The engine adds each missing variable of the image unless its bare name is listed.
     let taken_away = image
         .iter()
         .map(|entry| key(entry))

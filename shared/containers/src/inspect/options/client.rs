@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What docker's client refuses before the engine sees it; other clients of the API can set it.
+//! The docker CLI's validation rules. Other API clients can set values that the CLI rejects.
 
 use std::net::IpAddr;
 
@@ -38,8 +38,8 @@ pub(super) fn takes_sysctl(name: &str) -> bool {
     SYSCTLS.contains(&name) || name.starts_with("net.") || name.starts_with("fs.mqueue.")
 }
 
-/// The name that a sysctl of one interface must have from API 1.48 on, where it is an option of the
-/// endpoint (moby `container_routes.go`, `handleSysctlBC`).
+/// Returns the generic name of a per-interface sysctl. From API 1.48, such a sysctl must be an
+/// endpoint option (moby `container_routes.go`, `handleSysctlBC`).
 pub(super) fn interface_sysctl(name: &str) -> Option<String> {
     match name.splitn(5, '.').collect::<Vec<_>>()[..] {
         ["net", protocol, group, interface, setting] if interface.starts_with("eth") => {

@@ -45,7 +45,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// One device as docker and Compose write it, or why they cannot.
+/// Formats a device for `--device` and Compose, or explains why that is impossible.
 pub(in crate::inspect) fn device_word(device: &Value) -> Result<String, String> {
     let host = text(at(device, "PathOnHost"));
     let inside = text(at(device, "PathInContainer"));
@@ -55,10 +55,10 @@ pub(in crate::inspect) fn device_word(device: &Value) -> Result<String, String> 
         && !mode.is_empty()
         && !format!("{host}{inside}").contains(':');
     if inside.is_empty() && mode.is_empty() {
-        // Windows knows no more than the host's name for it.
+        // A Windows device has only a host path.
         Ok(host.to_owned())
     } else if sound {
-        // In full: docker takes a second part such as "rw" for a mode.
+        // Write all three parts, because docker reads a second part such as "rw" as the mode.
         Ok(format!("{host}:{inside}:{mode}"))
     } else {
         Err(format!(

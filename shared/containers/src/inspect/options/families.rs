@@ -24,7 +24,8 @@ const FAMILIES: &[Family] = &[
     health::FAMILY,
 ];
 
-/// Fields that no option sets and that change nothing: the image's own, or the client's terminal.
+/// Fields that have no option and no effect, because they describe the image or the client's
+/// terminal.
 const SILENT: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
 
 /// Every field that some option prints.
@@ -34,7 +35,7 @@ fn option_fields() -> impl Iterator<Item = &'static str> {
         .flat_map(|family| family.fields.iter().copied())
 }
 
-/// Adds the options of all families, and a loss for each field that says something none prints.
+/// Adds the options of all families, and a loss for each non-empty field that none of them handles.
 pub(in crate::inspect) fn emit(request: &Request, facts: &EngineFacts, spec: &mut RunSpec) {
     let view = View { request, facts };
     for family in FAMILIES {
@@ -45,7 +46,7 @@ pub(in crate::inspect) fn emit(request: &Request, facts: &EngineFacts, spec: &mu
     }
 }
 
-/// The fields that say something and that no family reads, each with its value for a message.
+/// Returns the non-empty fields that no family handles, with their values formatted for a message.
 pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, String)> {
     let mut unknown = Vec::new();
     for (section, map) in [
@@ -58,7 +59,7 @@ pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, Stri
                 .chain(SILENT.iter().copied())
                 .any(|field| field == name);
             if !known && !is_empty(value) {
-                // It ends in a message: nobody knows yet what stands there.
+                // An unknown field may hold a secret.
                 let value = shown(&mask_field(&name, value));
                 unknown.push((name, value));
             }
@@ -67,7 +68,7 @@ pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, Stri
     unknown
 }
 
-/// A value in a message, cut where it is long.
+/// Formats a value, truncated to 60 characters.
 fn shown(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(60) {

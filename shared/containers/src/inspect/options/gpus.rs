@@ -32,7 +32,7 @@ pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
     }
 }
 
-/// The value of `--gpus` from which docker's client makes this request (docker/cli `opts/gpus.go`).
+/// Returns the value of `--gpus` that produces this request (docker/cli `opts/gpus.go`).
 fn gpus(request: &Value) -> Result<String, String> {
     let count = int(at(request, "Count"));
     let devices = texts(at(request, "DeviceIDs"));

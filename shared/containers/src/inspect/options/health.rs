@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Health check. The request has only what differs from the image's own.
+//! The health check options. The request holds only the settings that differ from the image's.
 
 use base::shell::join;
 
@@ -60,7 +60,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// Nanoseconds as Go writes a duration: `1m30s`, `1.5s`, `250ms`.
+/// Formats nanoseconds as a Go duration, such as `1m30s`, `1.5s` or `250ms`.
 pub(in crate::inspect) fn go_duration(nanoseconds: i64) -> String {
     let total = nanoseconds.unsigned_abs();
     let sign = if nanoseconds < 0 { "-" } else { "" };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Name, platform, host name, labels, restart policy.
+//! The options for the name, platform, host name, labels and restart policy.
 
 use super::view::{Family, View};
 use crate::inspect::json::{flag, int, pairs, text};
@@ -70,7 +70,7 @@ fn restart(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// `key=value` for options that cut at the first `=`.
+/// Adds an option that the docker CLI splits at the first `=`.
 pub(super) fn key_value(
     option: &'static str,
     field: &str,
@@ -78,7 +78,7 @@ pub(super) fn key_value(
     value: &str,
     spec: &mut RunSpec,
 ) {
-    // docker's client refuses such names; another client of the API can have set them.
+    // The docker CLI rejects such keys, but another API client may have set them.
     let blank = |c: char| c.is_whitespace();
     if key.is_empty() || key.contains('=') || (option == "--label" && key.contains(blank)) {
         spec.loss(field, format!("no option can set the name {key:?}"));

@@ -17,7 +17,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     let driver = text(at(log, "Type"));
     let options = pairs(at(log, "Config"));
     let default = view.facts.logging_driver.as_deref().unwrap_or("json-file");
-    // With options the driver is named too: they are its own.
+    // Log options are specific to a driver, so name even the default driver with them.
     if !driver.is_empty() && (driver != default || !options.is_empty()) {
         spec.option("--log-driver", driver, field);
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One `--mount` from one element of `HostConfig.Mounts` (docker/cli `opts/mount.go`).
+//! Converts an element of `HostConfig.Mounts` to `--mount` (docker/cli `opts/mount.go`).
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.Mounts";
 
-/// Keys of a mount that become fields below.
+/// The keys that `--mount` can express, by section.
 const KNOWN: &[(&str, &[&str])] = &[
     ("", &["Type", "Source", "Target", "ReadOnly", "Consistency"]),
     (
@@ -31,7 +31,7 @@ const KNOWN: &[(&str, &[&str])] = &[
     ("TmpfsOptions", &["SizeBytes", "Mode"]),
 ];
 
-/// `recursive_key`: client and engine know `bind-recursive` (25 and later).
+/// Adds the option for one mount. `recursive_key` allows `bind-recursive`, which needs Docker 25.
 pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
     let target = text(at(mount, "Target"));
     for key in unknown_keys(mount) {
@@ -98,7 +98,7 @@ fn as_volume(mount: &Value) -> Option<String> {
     Some(format!("{source}:{target}:{}", options.join(",")))
 }
 
-/// What of a mount no key of `--mount` says.
+/// Lists the settings of a mount that `--mount` cannot express.
 pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
     let mut unknown = Vec::new();
     for (key, value) in pairs(mount) {
@@ -143,7 +143,7 @@ fn fields(mount: &Value, recursive_key: bool) -> Vec<String> {
         add("bind-create-src", "true");
     }
     if flag(at(bind, "NonRecursive")) {
-        // The older word is gone from client 29.
+        // Client 29 removed `bind-nonrecursive`.
         match recursive_key {
             true => add("bind-recursive", "disabled"),
             false => add("bind-nonrecursive", "true"),

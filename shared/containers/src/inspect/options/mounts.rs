@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Volumes, bind mounts, tmpfs.
+//! The options for volumes, bind mounts and tmpfs.
 
 use super::mount_csv;
 use super::view::{Family, View};
@@ -22,7 +22,7 @@ pub(super) const FAMILY: Family = Family {
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for bind in texts(view.host("Binds")) {
         if !bind.contains(':') {
-            // Only other clients name a path alone there; docker's puts it among the volumes.
+            // Only other API clients put a bare path in `Binds`. The docker CLI uses `Volumes`.
             let why = format!("{bind} has no source, so it is printed as an anonymous volume");
             spec.note("HostConfig.Binds", why);
         }

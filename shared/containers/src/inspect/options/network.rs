@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Network, ports, names.
+//! The options for the network mode, ports, links and DNS.
 
 use serde_json::Value;
 
@@ -68,7 +68,8 @@ fn mode_option(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     spec.option("--network", mode, "HostConfig.NetworkMode");
 }
 
-/// `/source:/container/alias`, as the engine stores it, or what another client sent.
+/// Converts the stored form `/source:/container/alias` to `source:alias`. Other forms are
+/// unchanged.
 fn link_value(stored: &str) -> String {
     match stored.split_once(':') {
         Some((source, target)) if source.starts_with('/') => {
@@ -111,7 +112,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// `80/tcp` is said as `80`.
+/// Strips the default protocol, so that `80/tcp` becomes `80`.
 fn port_word(port: &str) -> &str {
     port.strip_suffix("/tcp").unwrap_or(port)
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The networks that users made: plain options for the first, and for the others `--network`'s
-//! long form where engine and client take it, else `docker network connect`.
+//! The options for user-defined networks. The first network uses plain options. The others use the
+//! long form of `--network` if it is supported, or else `docker network connect`.
 
 use serde_json::Value;
 
@@ -20,11 +20,11 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
             .endpoints
             .first()
             .is_some_and(|first| first.network == mode);
-    // A network that is gone, or a saved file without networks.
+    // The network was removed, or the saved output lists no networks.
     if !has_first && is_user_defined(mode) {
         spec.option("--network", mode, "HostConfig.NetworkMode");
     }
-    // Several networks at once need API 1.44, and all of them made by users.
+    // Several `--network` options need API 1.44 and user-defined networks.
     let several = view.facts.speaks(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
     if has_first && let Some(first) = endpoints.next() {
@@ -88,8 +88,8 @@ fn links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
     }
 }
 
-/// `name=…,alias=…,ip=…`, unless docker's client would change it: it turns all of it to lower
-/// case, trims blanks and cuts at commas (docker/cli `opts/network.go`).
+/// Returns `name=…,alias=…,ip=…`, unless the docker CLI would alter it. The CLI converts it to
+/// lower case, trims spaces and splits it at commas (docker/cli `opts/network.go`).
 fn long_form(endpoint: &Endpoint) -> Option<String> {
     let settings = &endpoint.settings;
     if !texts(of(settings, "Links")).is_empty() {
@@ -135,8 +135,8 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
     if !fields.iter().all(plain) {
         return None;
     }
-    // Alone, the short form says the same and is what a person would write. It is not the same
-    // for the engine: only the long form sends an empty list of aliases.
+    // Prefer the familiar short form for a name alone. The only difference is that the long form
+    // sends an empty list of aliases.
     match fields.as_slice() {
         [_] => Some(endpoint.network.clone()),
         fields => Some(fields.join(",")),

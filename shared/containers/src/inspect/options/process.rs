@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What runs: user, folder, environment, entrypoint, command, signals.
+//! The options for the user, working directory, environment, entrypoint, command and signals.
 
 use serde_json::Value;
 
@@ -43,7 +43,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             "Config.StopSignal",
         );
     }
-    // 0 is a value of its own: kill at once.
+    // Zero is not the default. It kills the container immediately.
     if let Some(seconds) = view.config("StopTimeout").as_i64() {
         spec.option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
     }
@@ -64,7 +64,7 @@ fn environment(entry: &str, spec: &mut RunSpec) {
         }
         Some(_) => spec.option("--env", entry, "Config.Env"),
         None => {
-            // Takes the caller's value where there is one: it must not be there.
+            // The CLI would copy the variable from the caller's environment, so unset it there.
             spec.option("--env", entry, "Config.Env");
             spec.unset_variables.push(entry.replace('\0', ""));
         }

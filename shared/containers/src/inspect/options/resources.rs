@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Limits: memory, processors, block devices, processes, ulimits.
+//! The options that limit memory, processors, block devices, processes and other resources.
 
 use serde_json::Value;
 
@@ -45,7 +45,7 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-/// `--shm-size` where nothing is said: 64 MiB.
+/// Docker's default `--shm-size` of 64 MiB.
 const DEFAULT_SHM_BYTES: i64 = 67_108_864;
 
 /// Options whose number is printed as it is, omitted at 0.
@@ -89,7 +89,7 @@ const DEVICE_LISTS: &[(&str, &str, &str)] = &[
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     memory(view, spec);
     let pids = int(view.host("PidsLimit"));
-    // Docker stores no limit as null; podman keeps -1 apart from its own default.
+    // Docker stores "unlimited" as null. Podman stores -1, which differs from its default.
     if pids > 0 || (pids == -1 && view.facts.podman) {
         spec.option("--pids-limit", pids.to_string(), "HostConfig.PidsLimit");
     }
@@ -167,7 +167,7 @@ fn memory(view: &View<'_>, spec: &mut RunSpec) {
             "HostConfig.MemoryReservation",
         );
     }
-    // 0 is a value of its own; -1 is what clients send who want none.
+    // Zero is a real setting, and -1 means unset.
     match view.host("MemorySwappiness").as_i64() {
         None | Some(-1) => {}
         Some(swappiness) => {
@@ -184,7 +184,7 @@ fn memory(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// A JSON number as it stands: rates reach beyond an i64.
+/// Formats a JSON number without converting it, because a rate can exceed `i64`.
 fn number(value: &Value) -> String {
     if value.is_number() {
         value.to_string()
@@ -193,7 +193,7 @@ fn number(value: &Value) -> String {
     }
 }
 
-/// Bytes in the largest unit that says them exactly; docker's units are powers of 1024.
+/// Formats a size in the largest exact unit. Docker's units are powers of 1024.
 fn bytes(count: i64) -> String {
     for (shift, unit) in [(30, "g"), (20, "m"), (10, "k")] {
         if count > 0 && count % (1 << shift) == 0 {
@@ -203,7 +203,7 @@ fn bytes(count: i64) -> String {
     count.to_string()
 }
 
-/// Billionths of a processor as a decimal number, exactly.
+/// Formats billionths of a processor as an exact decimal number.
 fn nano_cpus(nano: i64) -> String {
     let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()

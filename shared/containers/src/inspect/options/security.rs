@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Privileges, namespaces, kernel settings.
+//! The options for privileges, namespaces and kernel settings.
 
 use serde_json::Value;
 
@@ -100,14 +100,14 @@ fn security_option(value: &str, spec: &mut RunSpec) {
                 );
                 return;
             }
-            // docker takes a file's name only, and stores the file's content.
+            // The CLI accepts only a file name, but the engine stores the file's content.
             spec.file("--security-opt", "seccomp=", profile, field);
         }
         _ => spec.option("--security-opt", value, field),
     }
 }
 
-/// `systempaths=unconfined` is the client's: it sends two empty lists instead of none.
+/// The CLI implements `systempaths=unconfined` by sending two empty lists instead of nulls.
 fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Standard streams and terminal: what `-a`, `-d`, `-i` and `-t` set together.
+//! The options for the standard streams and the terminal: `-a`, `-d`, `-i` and `-t`.
 
 use super::view::{Family, View};
 use crate::inspect::json::flag;
@@ -37,7 +37,8 @@ const ATTACH: [&[&str]; 7] = [
     &["stdin", "stdout", "stderr"],
 ];
 
-/// What docker's client makes of the options (docker/cli `cli/command/container/opts.go`).
+/// Returns the flags that the docker CLI sets for these options (docker/cli
+/// `cli/command/container/opts.go`).
 fn made_of(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
     if detach {
         return Streams {
@@ -88,7 +89,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         }
         return;
     }
-    // Only another client makes such; none of it changes how the process runs but StdinOnce.
+    // Another API client set this combination. Only StdinOnce affects how the process runs.
     spec.detach = !(asked.stdout || asked.stderr || asked.stdin);
     let made = made_of(interactive, spec.detach, &[]);
     for (field, asked, made) in [

@@ -8,24 +8,22 @@ use crate::inspect::{EngineFacts, Request};
 
 /// One family of options.
 pub(super) struct Family {
-    /// The fields that it reads; a field that no family reads is never dropped in silence.
+    /// The fields that the family handles. A field that no family handles is reported as a loss.
     pub(super) fields: &'static [&'static str],
     pub(super) emit: fn(&View<'_>, &mut RunSpec),
 }
 
-/// What the families read.
+/// The input of every option family.
 pub(super) struct View<'a> {
     pub(super) request: &'a Request,
     pub(super) facts: &'a EngineFacts,
 }
 
 impl<'a> View<'a> {
-    /// A field of `Config`.
     pub(super) fn config(&self, key: &str) -> &'a Value {
         of(&self.request.config, key)
     }
 
-    /// A field of `HostConfig`.
     pub(super) fn host(&self, key: &str) -> &'a Value {
         of(&self.request.host_config, key)
     }
@@ -39,7 +37,6 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Whether a field says something.
     pub(super) fn says(&self, name: &str) -> bool {
         !is_empty(self.field(name))
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Masks secrets: for a ticket, and in all that is said about a change.
+//! Masks secrets in redacted commands and in all messages.
 
 mod names;
 mod request;
@@ -13,5 +13,4 @@ pub use request::redact;
 pub use text::mask_text;
 pub use value::{mask_entry, mask_field};
 
-/// What stands in place of a secret.
 pub(super) const MASK: &str = "REDACTED";

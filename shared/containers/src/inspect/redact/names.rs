@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/// Parts of names whose values are not for others.
+/// Substrings that mark a name's value as a secret.
 const SECRET: &[&str] = &[
     "password",
     "passwd",
@@ -28,7 +28,7 @@ const SECRET: &[&str] = &[
     "masterauth",
 ];
 
-/// The same as whole words of a name: inside others they mean nothing (`author`, `compass`).
+/// Markers that count only as whole words, so that `auth` does not match `author`.
 const SECRET_WORDS: &[&str] = &[
     "pat",
     "pin",
@@ -46,7 +46,7 @@ const SECRET_WORDS: &[&str] = &[
 /// Words that end in "pass" and are not a password, unlike `dbpass` and `storepass`.
 const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "overpass"];
 
-/// Last words of names whose values only say where something is.
+/// A name that ends with one of these words holds a location instead of a secret.
 const PLACES: &[&str] = &["file", "path", "dir", "folder"];
 
 /// Whether a name says that its value is a secret.
@@ -70,7 +70,7 @@ pub(super) fn is_secret(name: &str) -> bool {
         || last == "key"
 }
 
-/// `AccountKey` as `account key`.
+/// Splits camel case, so that `AccountKey` becomes `account key`.
 fn words_apart(name: &str) -> String {
     let mut apart = String::with_capacity(name.len() + 4);
     let mut was_lower = false;

@@ -6,8 +6,7 @@ use super::value::{mask_field, mask_words};
 use crate::inspect::Request;
 use crate::inspect::json::{at, list, of, texts};
 
-/// Masks what looks like a secret in every field, also in those that are new to this program.
-/// Returns how many places.
+/// Masks likely secrets in every field, including unknown fields, and returns their number.
 pub fn redact(request: &mut Request) -> usize {
     let entrypoint = of(&request.config, "Entrypoint").clone();
     let mut count = 0;
@@ -45,7 +44,7 @@ pub(in crate::inspect) fn mask_command(entrypoint: &Value, command: &Value) -> V
     masked.into_iter().skip(entrypoint.len()).collect()
 }
 
-/// In how many places two values of the same shape differ.
+/// Counts the differing leaves of two values with the same shape.
 fn changed(old: &Value, new: &Value) -> usize {
     match (old, new) {
         (Value::Object(map), Value::Object(_)) => map

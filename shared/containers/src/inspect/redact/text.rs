@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Secrets inside free text: shell commands, lists of options, URLs, JSON.
+//! Masks secrets in free text, such as shell commands, option lists, URLs and JSON.
 
 use serde_json::Value;
 
@@ -9,11 +9,11 @@ use super::names::is_secret;
 use super::value::mask_json;
 use super::words::{Next, Words, next_of};
 
-/// Text within text within text: nobody writes deeper, and no input may take the stack.
+/// Limits recursion into nested text, so that no input can overflow the stack.
 const DEEPEST: usize = 16;
 
-/// `text` with the values of `name=value`, `--name value`, `"name": value` and the passwords in
-/// URLs masked where the names look secret. Rather too much than too little.
+/// Masks passwords in URLs, and the values in `name=value`, `--name value` and `"name": value` if
+/// the name suggests a secret. It prefers masking too much to masking too little.
 pub fn mask_text(text: &str) -> String {
     masked(text, 0)
 }
@@ -83,7 +83,7 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
     out
 }
 
-/// Words with the separator behind each; a quoted piece is within its word.
+/// Splits text into pairs of a word and its following separator. Quoted text is not split.
 fn pieces(text: &str) -> Vec<(&str, &str)> {
     let is_gap = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
     let mut found = Vec::new();
@@ -113,7 +113,7 @@ fn pieces(text: &str) -> Vec<(&str, &str)> {
     found
 }
 
-/// The quotes around a word, and the word.
+/// Splits a word into its opening quote, content and closing quote.
 fn unquoted(word: &str) -> (&str, &str, &str) {
     for quote in ['\'', '"'] {
         let inner = word
@@ -131,7 +131,7 @@ fn unquoted(word: &str) -> (&str, &str, &str) {
     ("", word, "")
 }
 
-/// `scheme://user:password@host` with the password masked, wherever it stands.
+/// Masks the password in every `scheme://user:password@host`.
 fn mask_urls(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -147,10 +147,9 @@ fn mask_urls(text: &str) -> String {
     out
 }
 
-/// What stands before the `@` of a URL, where there is one. A password may have a slash in it that
-/// should have been escaped.
+/// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
 fn login_of(after: &str) -> Option<&str> {
-    // Up to the next URL: each part of a text is looked at once.
+    // Stop at the next URL, to keep the scan linear.
     let own = after.split_once("://").map_or(after, |(own, _)| own);
     let ends = |c: char| c.is_whitespace() || "'\"<>".contains(c);
     let own = own.split(ends).next()?;
@@ -165,10 +164,10 @@ fn login_of(after: &str) -> Option<&str> {
         .map(|(login, _)| login)
 }
 
-/// The shortest user's name that is taken for a token: `https://ghp_…@github.com`.
+/// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
 const TOKEN: usize = 20;
 
-/// `user:password` with the password masked.
+/// Masks the password in `user:password`.
 fn mask_login(login: &str) -> String {
     match login.split_once(':') {
         Some((_, "")) => login.to_owned(),
@@ -178,7 +177,7 @@ fn mask_login(login: &str) -> String {
     }
 }
 
-/// The same behind `-u`, where two numbers are a user and a group.
+/// Masks the password in the value of `-u`, unless the value is a numeric `uid:gid`.
 pub(super) fn mask_user(user: &str) -> String {
     let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
     match user.split_once(':') {
@@ -187,8 +186,7 @@ pub(super) fn mask_user(user: &str) -> String {
     }
 }
 
-/// `user:password@tcp`, as Go's database drivers take it, without a scheme. `image:tag@sha256:…` is no
-/// such thing.
+/// Masks `user:password@tcp`, which Go's database drivers use, but not `image:tag@sha256:…`.
 fn mask_address(word: &str) -> String {
     match word.rsplit_once('@') {
         Some((login, host)) if !word.contains("://") && !host.starts_with("sha256:") => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Secrets in the data of containers.
+//! Masks secrets in the JSON values of inspect data.
 
 use serde_json::{Map, Value, json};
 
@@ -9,7 +9,7 @@ use super::names::is_secret;
 use super::text::{mask_user, masked};
 use super::words::{Next, Words};
 
-/// `NAME=value` with the value masked where it is a secret or holds one.
+/// Masks the secrets in an environment entry of the form `NAME=value`.
 pub fn mask_entry(entry: &str) -> String {
     match entry.split_once('=') {
         Some((name, value)) if !value.is_empty() && is_secret(name) => format!("{name}={MASK}"),
@@ -18,7 +18,7 @@ pub fn mask_entry(entry: &str) -> String {
     }
 }
 
-/// Words of a command line: `--name=value` and `--name value`.
+/// Masks the secrets in a command line's `--name=value` and `--name value` arguments.
 pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let mut line = Words::default();
     let mask = |word: &str| {
@@ -42,7 +42,7 @@ fn is_option(name: &str) -> bool {
     !name.contains(char::is_whitespace)
 }
 
-/// A map whose names tell secrets.
+/// Masks the values whose keys suggest a secret, and the secrets within the other values.
 pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Value> {
     let mask = |(name, value): (&String, &Value)| {
         let masked = match value {
@@ -55,7 +55,6 @@ pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Va
     map.iter().map(mask).collect()
 }
 
-/// Any JSON.
 pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     match value {
         Value::String(text) => json!(masked(text, depth)),
@@ -68,7 +67,7 @@ pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     }
 }
 
-/// The value of a field such as `Config.Env[NAME]`, `Config.Cmd` or `HostConfig.LogConfig`.
+/// Masks the value of a field such as `Config.Env[NAME]`, `Config.Cmd` or `HostConfig.LogConfig`.
 pub fn mask_field(field: &str, value: &Value) -> Value {
     let name = field
         .strip_suffix(']')

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A command line, read word by word.
+//! Tracks which word of a command line holds a secret.
 
 use super::MASK;
 use super::names::is_secret;
 use super::text::mask_user;
 
-/// Programs that take a password with a short option, which means something else to others
-/// (`docker run -p 80:80`): those that health checks and backups call.
+/// The short password options of programs that health checks and backups commonly run. Other
+/// programs use the same options differently, as in `docker run -p 80:80`.
 const SHORT: &[(&str, &[&str])] = &[
     (
         "-p",
@@ -43,7 +43,7 @@ const SHORT: &[(&str, &[&str])] = &[
     ("-w", &["ldapadd", "ldapmodify", "ldapsearch", "ldapwhoami"]),
 ];
 
-/// What the word behind another one is.
+/// What the next word of a command line is expected to hold.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Next {
     #[default]
@@ -53,19 +53,18 @@ pub(super) enum Next {
     Login,
 }
 
-/// What the words so far say of the next one.
+/// The state of a scan through a command line.
 #[derive(Default)]
 pub(super) struct Words {
-    /// What it is.
     pub next: Next,
-    /// The short option that holds a password for the program that was called.
+    /// The current program's short password option.
     short: Option<&'static str>,
-    /// The last word was an option: the next one may be its value, and no program.
+    /// Whether the last word was an option, so that the next may be a value instead of a program.
     is_behind_option: bool,
 }
 
 impl Words {
-    /// Takes a word in.
+    /// Advances the scan by one word.
     pub fn read(&mut self, word: &str) {
         self.next = if self.short == Some(word) {
             Next::Secret
@@ -78,14 +77,12 @@ impl Words {
         self.is_behind_option = word.starts_with('-');
     }
 
-    /// Another command begins.
     pub fn end_command(&mut self) {
         self.short = None;
         self.is_behind_option = false;
     }
 
-    /// The word with its secret masked, where an option and its value are one: `-phunter2`, curl's
-    /// `-uelastic:changeme`.
+    /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
     pub fn glued(&self, word: &str) -> Option<String> {
         let password = self.short.filter(|short| word.len() > short.len());
         if let Some(short) = password.filter(|short| word.starts_with(short)) {
@@ -96,7 +93,7 @@ impl Words {
         let is_name = name
             .chars()
             .all(|c| c.is_alphanumeric() || "-_.@".contains(c));
-        // Neither an option with a URL nor a whole command line.
+        // Exclude options that hold a URL, and whole command lines.
         (is_name && !password.starts_with("//") && !password.contains(char::is_whitespace))
             .then(|| format!("-u{}", mask_user(login)))
     }
@@ -107,11 +104,11 @@ fn short_option(word: &str) -> Option<&'static str> {
     let (folder, program) = word.rsplit_once('/').unwrap_or(("bin", word));
     let known = |(_, programs): &&(_, &[&str])| programs.contains(&program);
     let (option, _) = SHORT.iter().find(known)?;
-    // `/var/lib/mysql` is none.
+    // `/var/lib/mysql` is not a program.
     folder.ends_with("bin").then_some(option)
 }
 
-/// What stands behind `word` on a command line.
+/// Returns what the word after `word` is expected to hold.
 pub(super) fn next_of(word: &str) -> Next {
     match word {
         "-U" | "--user" | "--proxy-user" => Next::Login,
@@ -121,7 +118,7 @@ pub(super) fn next_of(word: &str) -> Next {
     }
 }
 
-/// `-u`, `-fsSu`.
+/// Matches `-u` and combined short options such as `-fsSu`.
 fn is_cluster_with_u(word: &str) -> bool {
     let letters = word
         .strip_prefix('-')

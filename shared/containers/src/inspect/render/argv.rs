@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use crate::inspect::spec::{RunSpec, Value as OptValue};
 
-/// The command as a JSON array of words. What only a shell or a second command can do becomes a
-/// loss of `spec`.
+/// Renders the command as a JSON array. Adds a loss to `spec` for anything that needs a shell or a
+/// second command.
 pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     let mut words = vec!["docker".to_owned()];
     words.push(if create { "create" } else { "run" }.to_owned());

@@ -10,8 +10,7 @@ use crate::inspect::options::{go_duration, unknown_fields};
 use crate::inspect::spec::Loss;
 use crate::inspect::{EngineFacts, Request};
 
-/// One or more containers as a Compose file (the Compose specification of docker compose v2),
-/// and what it cannot say. `$` is doubled, so that Compose puts nothing in its place.
+/// Renders containers as a file for Compose v2, and returns it with the settings it cannot express.
 pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (String, Vec<Loss>) {
     let mut services = Map::new();
     let mut file = File::default();
@@ -53,7 +52,7 @@ fn service_name(name: &str, taken: &Map<String, Value>) -> String {
     base
 }
 
-/// Every `$` doubled, in keys' values only: Compose puts nothing in the place of keys.
+/// Doubles every `$` to prevent interpolation. Compose does not interpolate keys.
 fn doubled(value: Value) -> Value {
     match value {
         Value::String(text) => Value::String(text.replace('$', "$$")),
@@ -90,7 +89,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
     }
     entry(request, file);
     environment(config("Env"), file);
-    // A map, not a list: a name may have a "=".
+    // Use a map, because a label's name may contain "=".
     file.set("labels", config("Labels").clone());
     streams(request, file);
     for (field, value) in unknown_fields(request) {

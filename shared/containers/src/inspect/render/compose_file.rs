@@ -15,7 +15,7 @@ pub(super) struct File {
 }
 
 impl File {
-    /// Sets a key of the service, unless it says nothing.
+    /// Sets a key of the service, unless the value is empty.
     pub(super) fn set(&mut self, key: &str, value: Value) {
         let says_nothing = matches!(&value, Value::Null)
             || value.as_str().is_some_and(str::is_empty)
@@ -34,7 +34,7 @@ impl File {
         });
     }
 
-    /// Says that something is left out that changes nothing about how the container runs.
+    /// Records an omission that does not affect how the container runs.
     pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),

@@ -10,7 +10,7 @@ use crate::inspect::options::device_word;
 use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
 use crate::inspect::{EngineFacts, Request};
 
-/// Numbers and texts that Compose takes as the engine stores them.
+/// The Compose keys that take the value of a `HostConfig` field unchanged.
 const SAME: &[(&str, &str)] = &[
     ("mem_limit", "Memory"),
     ("memswap_limit", "MemorySwap"),
@@ -214,7 +214,7 @@ fn devices(request: &Request, file: &mut File) {
     if !requests.is_empty() {
         let mut reservations = json!({ "devices": requests });
         let memory = host("MemoryReservation");
-        // Compose wants it in both places where there is the second.
+        // If `reservations` exists, Compose requires it to repeat `mem_reservation`.
         if !is_empty(memory) {
             reservations["memory"] = json!(memory.to_string());
         }

@@ -24,7 +24,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
         volumes.push(json!(bind));
     }
     for (path, _) in pairs(of(&request.config, "Volumes")) {
-        // A mount at the same place says it all.
+        // A bind at the same path replaces the anonymous volume.
         let mounted = texts(host("Binds"))
             .iter()
             .any(|bind| bind.split(':').nth(1).is_some_and(|it| same_path(it, path)));

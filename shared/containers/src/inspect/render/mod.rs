@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The command as text.
+//! Renders a container as a shell command, an argument list or a Compose file.
 
 mod argv;
 mod compose;

@@ -4,27 +4,24 @@ use base::shell::quote;
 
 use crate::inspect::spec::{Connect, RunSpec, Value};
 
-/// How the text is laid out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShellStyle {
-    /// Everything on one line (values with newlines keep them).
+    /// Prints the command on one line, apart from newlines within values.
     pub one_line: bool,
-    /// Which command.
     pub verb: Verb,
 }
 
-/// `docker run` or `docker create`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Verb {
-    /// `docker run`; `docker create` and `docker start` where one command is not enough.
+    /// `docker run`, or `docker create` and `docker start` if one command is not enough.
     #[default]
     Run,
     /// `docker create`, without a start.
     Create,
 }
 
-/// The text for a shell. Where `docker run` cannot say all, a script of `docker create`,
-/// `docker network connect` and `docker start`.
+/// Renders the command for a shell. If `docker run` is not enough, renders a script of `docker
+/// create`, `docker network connect` and `docker start`.
 pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
     let run = style.verb == Verb::Run && !spec.needs_script();
     let (line, and) = match style.one_line {
@@ -40,7 +37,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         });
     }
     if !spec.unset_variables.is_empty() {
-        // Options that name a variable without a value take the caller's, if it is set.
+        // `--env NAME` would otherwise copy the value from the caller's environment.
         text.push_str("env");
         for name in &spec.unset_variables {
             text.push_str(&format!(" -u {}", quote(name)));
@@ -57,7 +54,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         match &option.value {
             None => {}
             Some(Value::Word(word)) => {
-                // With "=" no value can be taken for an option.
+                // Joining with "=" prevents the value from being read as an option.
                 let joined = if word.starts_with('-') || word.is_empty() {
                     '='
                 } else {

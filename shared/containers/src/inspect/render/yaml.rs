@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// Writes JSON data as block-style YAML. Every string is double-quoted, so that none can be
-/// taken for another type, and escaped so that none can break out.
+/// Writes JSON data as block-style YAML. Strings are always quoted and escaped, so that they cannot
+/// be read as another type or as YAML syntax.
 pub(super) fn write(value: &Value) -> String {
     let mut out = String::new();
     block(value, 0, &mut out);
@@ -65,13 +65,13 @@ fn key_text(key: &str) -> String {
     }
 }
 
-/// JSON is YAML but for the characters that YAML does not print.
+/// Writes a scalar as JSON, which is valid YAML after a few more characters are escaped.
 fn scalar(value: &Value) -> String {
     value
         .to_string()
         .chars()
         .map(|c| match c {
-            // What YAML does not print, and what turns a terminal's direction.
+            // These are unprintable in YAML, invisible, or change the text direction.
             '\u{7f}'..='\u{9f}'
             | '\u{61c}'
             | '\u{200b}'..='\u{200f}'

@@ -37,7 +37,7 @@ pub fn run(words: Words) -> i32 {
         }
     };
     line.flag("ok", true).print_aside();
-    // Both ends may just go away: that is how a connection ends.
+    // An error only means that one side closed the connection.
     let _ = bridge(&socket);
     crate::DONE
 }

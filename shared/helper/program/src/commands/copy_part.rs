@@ -10,9 +10,8 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `copy-part FROM TO OFFSET LENGTH`: these bytes of a file become those at the same place of another,
-/// which is made (0600) where it is not there, and are lasting. A large file is copied by many of these,
-/// and each can be repeated.
+/// `copy-part FROM TO OFFSET LENGTH`: copies a byte range to the same offset in TO, and syncs it.
+/// Creates TO with mode 0600 if necessary. A large file takes many calls, and each can be repeated.
 pub fn run(words: Words) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
         words.get(1),
@@ -45,7 +44,7 @@ fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Res
         let read =
             files::read_at(&source, room, offset + done).map_err(|error| (from, "read", error))?;
         if read == 0 {
-            // Shorter than it was when it was looked at.
+            // The file has shrunk since the caller measured it.
             return Err((from, "read", Errno::IO));
         }
         files::write_at(&target, room.get(..read).unwrap_or_default(), offset + done)

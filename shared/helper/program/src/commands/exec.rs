@@ -3,8 +3,8 @@
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// `exec PROGRAM ARG…`: becomes that program, with no environment (so that no `ETCD_*` setting
-/// speaks into `etcd --version`). It must be the last command.
+/// `exec PROGRAM ARG…`: executes a program without inheriting the environment, so that no `ETCD_*`
+/// variable affects `etcd --version`. It must be the last command.
 pub fn run(words: Words) -> i32 {
     let (Some(program), Some(argv)) = (words.get(1), words.pointers(1)) else {
         return super::usage(b"exec");

@@ -10,13 +10,11 @@ use crate::arguments::Words;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// As much as is shown of a file.
 const LIMIT: usize = 64 << 10;
 
-/// `head FOLDER SUFFIX`: the first 64 KiB of the first file by name that ends in SUFFIX, as `read`
-/// shows them; the last line says which file. Without such a file it says `"absent":true`. A
-/// failure is told and does not keep the commands after it from running: what is damaged is what
-/// is looked at.
+/// `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
+/// SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
+/// is reported but does not stop later commands, because the files are expected to be damaged.
 pub fn run(words: Words) -> i32 {
     let (Some(folder), Some(suffix)) = (words.get(1), words.get(2)) else {
         return super::usage(b"head");
@@ -62,7 +60,7 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
             break;
         }
         total += read;
-        // Under the folder's name, as the closing line has it.
+        // Use the directory's path, to match the final line.
         Line::new("part")
             .text("path", folder)
             .hex("hex", bytes)
@@ -71,7 +69,7 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
     Ok(Some(total))
 }
 
-/// The first name by its bytes.
+/// Returns the lowest name, in byte order, that ends in `suffix`.
 fn first(folder: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
     let mut least: Option<Path> = None;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];

@@ -12,16 +12,15 @@ use crate::arguments::Words;
 use crate::files::{self, PATH_MAX, Path};
 use crate::line::Line;
 
-/// How often it is looked whether killed processes are gone, and the pause between two looks.
+/// How many times to check that the killed processes have exited.
 const LOOKS: usize = 100;
 const PAUSE: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 50_000_000,
 };
 
-/// `holders PROGRAM… [--end]`: how many processes of this node were started as one of these programs
-/// with `lock FILE` and nothing else: they hold a lock for the tool. With `--end` they are killed, and
-/// it is waited until they are gone.
+/// `holders PROGRAM… [--end]`: counts this node's processes whose command line is exactly `PROGRAM
+/// lock FILE`. With `--end`, kills them and waits until they have exited.
 pub fn run(words: Words) -> i32 {
     let line = Line::new("holders");
     match holders(words) {
@@ -66,7 +65,7 @@ fn look(words: Words, ends: bool) -> Result<u64> {
         if is_holder(&processes, name.to_bytes(), words) {
             found += 1;
             if ends {
-                // Gone by itself meanwhile is as good.
+                // The process may already have exited.
                 let _ = rustix::process::kill_process(id, Signal::KILL);
             }
         }
@@ -78,7 +77,7 @@ fn is_holder(processes: &OwnedFd, id: &[u8], words: Words) -> bool {
     let mut room = [0_u8; PATH_MAX + 256];
     let said = match command_line(processes, id, &mut room) {
         Ok(length) => room.get(..length).unwrap_or_default(),
-        // Gone meanwhile, or another user's.
+        // The process has exited or belongs to another user.
         Err(_) => return false,
     };
     let mut said = said.split(|byte| *byte == 0);
@@ -88,7 +87,7 @@ fn is_holder(processes: &OwnedFd, id: &[u8], words: Words) -> bool {
     is_ours
         && said.next() == Some(b"lock")
         && said.next().is_some_and(|path| !path.is_empty())
-        // Behind the last zero byte there is nothing more.
+        // The command line ends with a NUL, so the last piece is empty.
         && said.next() == Some(b"")
         && said.next().is_none()
         && is_of_this_node(processes, id)
@@ -106,13 +105,13 @@ pub fn command_line(processes: &OwnedFd, id: &[u8], room: &mut [u8]) -> Result<u
     files::read_at(&file, room, 0)
 }
 
-/// A machine may run nodes in containers (kind): what they hold is none of the machine's.
+/// Excludes other PID namespaces, which may be other nodes running in containers, as with kind.
 fn is_of_this_node(processes: &OwnedFd, id: &[u8]) -> bool {
     let theirs = namespace(processes, id);
     theirs.is_ok() && theirs == namespace(processes, b"self")
 }
 
-/// Device and inode of the namespace that a process has its id in.
+/// Returns the device and inode of a process's PID namespace.
 fn namespace(processes: &OwnedFd, id: &[u8]) -> Result<(u64, u64)> {
     let mut path = Path::new(id)?;
     path.push(b"ns/pid")?;

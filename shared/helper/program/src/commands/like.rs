@@ -33,7 +33,8 @@ fn like(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), 
     files::sync(&target).map_err(|error| (to, "fsync", error))
 }
 
-/// Owner, attributes, mode, times: in this order, because a change of owner drops set-id bits.
+/// Copies the owner, attributes, mode and times. The owner is first, because chown clears set-id
+/// bits.
 fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat, is_private: bool) -> Result<(), Errno> {
     rustix::fs::fchown(
         target,
@@ -81,7 +82,7 @@ fn attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Result<()
         let length = rustix::fs::fgetxattr(source, name, &mut value[..])?;
         let bytes = value.get(..length).unwrap_or_default();
         match rustix::fs::fsetxattr(target, name, bytes, XattrFlags::empty()) {
-            // The other file system has no such attributes; the label is then the policy's default.
+            // A file system without extended attributes uses the policy's default label.
             Ok(()) | Err(Errno::NOTSUP) => {}
             Err(error) => return Err(error),
         }

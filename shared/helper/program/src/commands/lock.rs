@@ -6,8 +6,8 @@ use rustix::io::Errno;
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// `lock FILE [--test]`: takes the exclusive flock that etcd (bbolt) takes on its database and
-/// holds it until this process is killed. With `--test` it lets go at once.
+/// `lock FILE [--test]`: takes the exclusive flock that bbolt takes on its database, and holds it
+/// until this process is killed. With `--test`, releases it immediately.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"lock");

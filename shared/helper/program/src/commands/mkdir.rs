@@ -7,7 +7,7 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `mkdir FOLDER`: for its owner only; one that is already there is fine.
+/// `mkdir DIRECTORY`: creates a directory with mode 0700 unless it exists.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"mkdir");

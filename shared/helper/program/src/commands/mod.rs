@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per command and the list of them.
+//! Dispatches the helper's commands.
 
 mod agent;
 mod connect;
@@ -34,10 +34,10 @@ use rustix::io::Errno;
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// The path at fault, what was tried with it, and the kernel's word.
+/// The path, the failed operation and the error number.
 type Fault = (&'static CStr, &'static str, Errno);
 
-/// Runs one command; its exit code.
+/// Runs one command and returns its exit code.
 pub fn run(words: Words) -> i32 {
     let name = words.get(0).unwrap_or(c"").to_bytes();
     match name {
@@ -76,13 +76,13 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-/// The command line is wrong: says which command.
+/// Reports a usage error in the command `name`.
 fn usage(name: &[u8]) -> i32 {
     Line::new("usage").text("command", name).print();
     crate::USAGE
 }
 
-/// Prints the line of a command that works on two paths; its exit code.
+/// Prints the result of a command that uses two paths, and returns its exit code.
 fn told(line: Line, done: Result<(), Fault>) -> i32 {
     match done {
         Ok(()) => {

@@ -13,9 +13,9 @@ use crate::line::Line;
 const BEFORE: &[u8] = b".kubectl-etcd-probe-a";
 const AFTER: &[u8] = b".kubectl-etcd-probe-b";
 
-/// `probe FOLDER [--like OTHER]`: creates, renames and unlinks a small file in it, as the set-aside will
-/// need to, and gives it the owner of OTHER, where there is one, as a copy needs to. That there is no room
-/// for what the file holds is told (`"full":true`) and no failure: a rename needs none.
+/// `probe DIRECTORY [--like OTHER]`: tests the operations needed to set data aside, by creating,
+/// renaming and unlinking a small file. If OTHER exists, also gives the file its owner, as a copy
+/// would. A full disk gives `"full":true` instead of a failure, because a rename needs no space.
 pub fn run(words: Words) -> i32 {
     let Some(folder) = words.get(1) else {
         return super::usage(b"probe");
@@ -40,7 +40,7 @@ fn probe(folder: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errn
         Ok(path)
     };
     let (before, after) = (path(BEFORE)?, path(AFTER)?);
-    // Left over from a run that was killed: ours, by name.
+    // A killed run may have left these files.
     let _ = rustix::fs::unlink(before.as_c_str());
     let _ = rustix::fs::unlink(after.as_c_str());
     let file = rustix::fs::open(

@@ -6,11 +6,11 @@ use rustix::io::Errno;
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// The most that one line carries; longer files are refused rather than cut.
+/// Larger files are refused instead of truncated.
 const LIMIT: usize = 1 << 20;
 
-/// `read FILE [--if-there]`: its bytes in hex, in lines of 1 KiB each, then a line with the total;
-/// with `--if-there` a missing file is an answer (`"absent":true`) and not a failure.
+/// `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
+/// `--if-there`, a missing file gives `"absent":true` instead of a failure.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"read");

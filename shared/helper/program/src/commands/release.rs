@@ -6,11 +6,11 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// What this program may unlink: files that the tool itself made, by their name.
+/// The name prefix of the files that the plugins create.
 const OURS: &[u8] = b".kubectl-etcd-";
 
-/// `release FILE`: unlinks a file whose name begins with `.kubectl-etcd-`, nothing else; one that
-/// is not there is fine.
+/// `release FILE`: unlinks a file if it exists. Refuses unless its name starts with
+/// `.kubectl-etcd-`.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"release");

@@ -11,16 +11,14 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// Deeper than this nobody's data is; a guard for the stack.
+/// Protects the stack. Real data directories are much shallower.
 const DEPTH: usize = 16;
-/// How often it is begun anew where something was made meanwhile: the last request of a killed run may
-/// still be at its copy, and makes a file or two.
+/// A killed run's last request may still add a few files to the copy, so removal is retried.
 const AGAIN: usize = 64;
 
-/// `remove-aside PATH`: removes for good a folder (or file) that the tool set aside, known by its
-/// name (`NAME.before-YYYYMMDDTHHMMSSZ`), or a copy that it made of one
-/// (`etcd-before-YYYYMMDDTHHMMSSZ`, with `.partial` while it was not finished), and nothing else; it
-/// stays on its file system.
+/// `remove-aside PATH`: permanently removes data that was set aside (`NAME.before-STAMP`) or a copy
+/// of it (`etcd-before-STAMP`, with `.partial` if unfinished). STAMP is `YYYYMMDDTHHMMSSZ`. Refuses
+/// any other name, and never enters another file system.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"remove-aside");
@@ -71,7 +69,7 @@ fn is_copy(path: &[u8]) -> bool {
     before_stamp(path).is_some_and(|head| head.ends_with(b"/etcd-before-"))
 }
 
-/// What stands before the stamp at the end.
+/// Strips a trailing timestamp, or returns `None` if there is none.
 fn before_stamp(path: &[u8]) -> Option<&[u8]> {
     const STAMP: usize = 16;
     let (head, stamp) = path.split_at_checked(path.len().checked_sub(STAMP)?)?;

@@ -11,9 +11,9 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `remove-copied PATH COPY`: removes a file, or a folder that is empty by now, out of what the tool set
-/// aside (`NAME.before-YYYYMMDDTHHMMSSZ`), and only where COPY is another one of the same kind and size.
-/// One that is gone is fine.
+/// `remove-copied PATH COPY`: removes a file or empty directory from data that was set aside
+/// (`NAME.before-YYYYMMDDTHHMMSSZ`). COPY must be a different inode of the same kind and, for a
+/// file, the same size. A missing PATH is not an error.
 pub fn run(words: Words) -> i32 {
     let (Some(path), Some(copy)) = (words.get(1), words.get(2)) else {
         return super::usage(b"remove-copied");
@@ -51,7 +51,7 @@ fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(error) => return Err((path, "remove", error)),
     }
-    // What comes back after a power cut is removed again.
+    // If a power failure undoes the removal, the resumed run repeats it.
     let _ = files::sync_parent(path.to_bytes());
     Ok(())
 }

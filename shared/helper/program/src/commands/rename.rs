@@ -4,7 +4,7 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `rename FROM TO`: never replaces anything, and makes the change lasting.
+/// `rename FROM TO`: renames without overwriting, and syncs both parent directories.
 pub fn run(words: Words) -> i32 {
     let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
         return super::usage(b"rename");

@@ -11,9 +11,8 @@ use crate::arguments::Words;
 use crate::files;
 use crate::line::Line;
 
-/// `same FROM TO OFFSET LENGTH`: whether two files are equally long and hold the same bytes in this
-/// part. What is remembered of TO is forgotten first: its disk is asked. A difference is the failure
-/// `compare`.
+/// `same FROM TO OFFSET LENGTH`: checks that two files have the same size and the same bytes in a
+/// range. TO is read from disk instead of the page cache. A difference is the failure `compare`.
 pub fn run(words: Words) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
         words.get(1),
@@ -38,8 +37,8 @@ fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> 
     if size_of_source.st_size != size_of_target.st_size {
         return Err(differs);
     }
-    // Only what is on the disk already can be forgotten, and all of it is: each part was synced. A file
-    // system that lives in memory has nothing to forget.
+    // This evicts only clean pages, which is enough because `copy-part` syncs every part. It has no
+    // effect on a file system in memory.
     let _ = rustix::fs::fadvise(&target, offset, NonZeroU64::new(length), Advice::DontNeed);
     let (mut ours, mut theirs) = ([0_u8; 65536], [0_u8; 65536]);
     let mut done = 0;

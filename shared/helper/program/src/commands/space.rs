@@ -3,8 +3,8 @@
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// `space FOLDER`: room on its file system in bytes and inodes, for users other than root, and whether it
-/// is in memory.
+/// `space DIRECTORY`: prints the bytes and inodes available to users other than root, and whether
+/// the file system is in memory.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"space");
@@ -31,12 +31,12 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-/// tmpfs and ramfs, by the numbers of Linux (include/uapi/linux/magic.h). What cannot be asked is taken for
-/// a disk: `statvfs` has just answered for it.
+/// Detects tmpfs and ramfs (include/uapi/linux/magic.h). An error counts as a disk, and is unlikely
+/// because `statvfs` has just succeeded.
 fn is_in_memory(path: &core::ffi::CStr) -> bool {
     const TMPFS: u32 = 0x0102_1994;
     const RAMFS: u32 = 0x8584_58f6;
-    // The kernel's word has the width of the machine, the number has 32 bits.
+    // `f_type` is a machine word, but the magic numbers have 32 bits.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     rustix::fs::statfs(path).is_ok_and(|facts| matches!(facts.f_type as u32, TMPFS | RAMFS))
 }

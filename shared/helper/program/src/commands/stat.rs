@@ -9,7 +9,8 @@ use rustix::io::Errno;
 use crate::arguments::Words;
 use crate::line::Line;
 
-/// `stat PATH`: one line of facts; a missing path is an answer (`"kind":"absent"`), not a failure.
+/// `stat PATH`: prints a path's metadata. A missing path gives `"kind":"absent"` instead of a
+/// failure.
 pub fn run(words: Words) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"stat");
@@ -27,7 +28,7 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-/// Adds kind, size, owner, mode, whether a mount begins here, and the SELinux label.
+/// Adds a path's metadata to `line`, without following symbolic links.
 pub fn facts(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>) {
     let stat = match rustix::fs::statat(&at, path, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(stat) => stat,
@@ -56,7 +57,7 @@ pub fn facts(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>
         .number("inode", stat.st_ino)
         .number("links", u64::from(stat.st_nlink as u32))
         .signed("modified_seconds", stat.st_mtime);
-    // STATX_ATTR_MOUNT_ROOT since Linux 5.8; before, the caller compares device numbers.
+    // STATX_ATTR_MOUNT_ROOT needs Linux 5.8. Without it, the caller compares device numbers.
     if let Ok(more) = rustix::fs::statx(
         &at,
         path,
@@ -72,7 +73,7 @@ pub fn facts(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>
                 more.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
             );
         }
-        // `chattr +i` and `+a`: root cannot remove it either.
+        // Even root cannot remove a file after `chattr +i` or `+a`.
         let fixed = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
         if more.stx_attributes.intersects(fixed) {
             line = line.flag("immutable", true);

@@ -11,14 +11,14 @@ use crate::arguments::Words;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// Deeper than this nobody's data is; a guard for the stack.
+/// Protects the stack. Real data directories are much shallower.
 const DEPTH: usize = 16;
 
-/// `tree FOLDER [--sum] [--flat] [--if-there]`: a line of facts per entry (unless `--sum`), then
-/// the totals. Stays on one file system; with `--flat` also out of every folder. With `--if-there`
-/// a missing folder has no entries.
+/// `tree DIRECTORY [--sum] [--flat] [--if-there]`: prints each entry's metadata, and then the
+/// totals. `--sum` prints only the totals, `--flat` does not recurse, and `--if-there` treats a
+/// missing directory as empty.
 ///
-/// The folder may be a live one: what goes away while it is walked was not there.
+/// The walk stays on one file system. It skips entries that disappear, because etcd may be running.
 pub fn run(words: Words) -> i32 {
     let Some(root) = words.get(1) else {
         return super::usage(b"tree");

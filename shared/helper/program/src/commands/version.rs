@@ -2,7 +2,7 @@
 
 use crate::line::Line;
 
-/// `version`: the protocol and the architecture that it was built for.
+/// `version`: prints the protocol version and the architecture.
 pub fn run() -> i32 {
     Line::new("version")
         .flag("ok", true)

@@ -2,8 +2,8 @@
 
 use crate::line::Line;
 
-/// `wait`: says that it runs and then does nothing until it is killed. A pod's first process, beside
-/// which the other commands are run.
+/// `wait`: prints a line and sleeps until it is killed. It keeps a helper pod alive for other
+/// commands.
 pub fn run() -> i32 {
     Line::new("wait").flag("ok", true).print();
     loop {

@@ -9,9 +9,9 @@ use crate::arguments::Words;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// `write FILE --from SOURCE [--mode OCTAL] [--like OTHER]`: writes beside and renames over, so
-/// that a reader sees the old file or the new one and never half of one. Owner and mode are
-/// those of `OTHER` (or of the file it replaces), else root and 0600. `--new` refuses to replace.
+/// `write FILE --from SOURCE [--mode OCTAL] [--like OTHER] [--new]`: writes a file atomically
+/// through a temporary file. The owner and mode come from OTHER or the replaced file, and default
+/// to root and 0600. `--new` refuses to overwrite.
 pub fn run(words: Words) -> i32 {
     let (Some(path), Some(source)) = (words.get(1), words.option(c"--from")) else {
         return super::usage(b"write");
@@ -47,7 +47,7 @@ fn write(
     let from = rustix::fs::open(source, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| ("open source", error))?;
     let model = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
-    // Hidden, and in the same folder: the kubelet ignores names that begin with a dot.
+    // The temporary name starts with a dot, so that the kubelet ignores it.
     let mut beside = Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
     beside.push(b".").map_err(|error| ("path", error))?;
     let name = path.to_bytes();
@@ -90,7 +90,7 @@ fn write(
         Ok(bytes)
     })();
     if finished.is_err() {
-        // Only our own half-written file.
+        // Remove the incomplete temporary file.
         let _ = rustix::fs::unlink(beside.as_c_str());
     }
     finished
