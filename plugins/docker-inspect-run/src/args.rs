@@ -6,8 +6,8 @@ use base::error::ShownError;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use cli::completion::CompletionCommand;
 use cli::output::PrinterArgs;
-use containers::docker::EngineOptions;
 use containers::inspect::{Changes, parse_name, parse_pair};
+use docker_client::EngineOptions;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, IsTerminal as _};
 
 use base::error::{Kind, ShownError};
 use cli::output::Printer;
-use containers::docker::recreate::Stop;
+use containers::recreate::Stop;
 
 /// Asks on the terminal; anything but yes is no, and so is Ctrl-C. Without a terminal it refuses.
 pub async fn confirm(question: &str, printer: Printer, stop: &Stop) -> Result<(), ShownError> {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use cli::completion::{attach, within};
-use containers::docker::{Engine, Environment, ListFilter, context_names};
+use docker_client::{Engine, Environment, ListFilter, context_names};
 
 use crate::args::{Cli, EngineArgs};
 use crate::gather;

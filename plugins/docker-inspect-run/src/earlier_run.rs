@@ -4,10 +4,10 @@
 
 use base::error::ShownError;
 use cli::output::Printer;
-use containers::docker::Engine;
-use containers::docker::recreate::{
+use containers::recreate::{
     Ending, Leftover, Stop, ending, kept_name, leftovers, recover, refuse_last_copy,
 };
+use docker_client::Engine;
 
 use crate::args::Cli;
 use crate::{alone, ask};

@@ -5,8 +5,8 @@ use std::io::Read as _;
 use std::path::Path;
 
 use base::error::{Kind, ShownError};
-use containers::docker::{Engine, Environment, resolve};
 use containers::inspect::{MAX_SAVED_BYTES, Source, parse_containers, parse_images};
+use docker_client::{Engine, Environment, resolve};
 
 use crate::args::{Cli, EngineArgs, Input};
 
@@ -27,14 +27,14 @@ pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
     }
     let engine = engine(&cli.engine)?;
     if cli.input.all {
-        return Ok(engine.all_sources().await?);
+        return Ok(Source::fetch_all(&engine).await?);
     }
     let names = &cli.input.containers;
     if names.is_empty() {
         return Err(ShownError::usage("no container was specified")
             .hinted("pass a container name or `--all`; list the names with `docker ps --all`"));
     }
-    Ok(engine.sources(names).await?)
+    Ok(Source::fetch_many(&engine, names).await?)
 }
 
 /// Whether the data comes from a file or stdin.
@@ -54,7 +54,7 @@ pub async fn other(cli: &Cli, source: &Source, name: &str) -> Result<Source, Sho
             return Ok(found);
         }
     }
-    Ok(engine(&cli.engine)?.source(name).await?)
+    Ok(Source::fetch(&engine(&cli.engine)?, name).await?)
 }
 
 fn saved(input: &Input) -> Result<Vec<Source>, ShownError> {

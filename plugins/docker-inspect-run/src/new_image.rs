@@ -2,8 +2,8 @@
 
 use base::error::ShownError;
 use cli::output::Printer;
-use containers::docker::{Engine, EngineError};
 use containers::inspect::{Changes, Difference, EditedContainer, diff, with_image};
+use docker_client::{Engine, EngineError};
 
 /// `--image`: what the container gets from the new image in place of the old one's, as far as the
 /// engine has it. The differences are those that the image alone makes.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use cli::output::{Printer, Steps};
-use containers::docker::Engine;
-use containers::docker::recreate::{
+use containers::inspect::{Changes, Source, prepare, visible};
+use containers::recreate::{
     Plan, check_owner, chosen_ports, dependents, is_done, own_files, own_name, recreate as act,
 };
-use containers::inspect::{Changes, Source, prepare, visible};
+use docker_client::Engine;
 use serde_json::Value;
 
 use crate::args::Cli;
@@ -44,7 +44,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         return Ok(());
     }
     let found = engine.inspect_named(&name).await?;
-    let source = engine.source(text(&found, "Id")).await?;
+    let source = Source::fetch(&engine, text(&found, "Id")).await?;
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
     }

@@ -2,7 +2,7 @@
 
 use base::error::ShownError;
 use cli::output::{Printer, Steps};
-use containers::docker::recreate::removable;
+use containers::recreate::removable;
 
 use crate::args::{Cli, Format};
 use crate::{ask, gather, signals};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cli::output::Steps;
-use containers::docker::recreate::Stop;
+use containers::recreate::Stop;
 
 #[cfg(unix)]
 use crate::plugin_socket;

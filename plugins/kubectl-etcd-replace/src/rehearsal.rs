@@ -14,7 +14,7 @@ use base::error::ShownError;
 use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::DockerHostArg;
-use containers::docker::Engine;
+use docker_client::Engine;
 use engine::run::execute;
 use engine::{Operation, Plan, output};
 use operations::recover::{Choices, Recovery};

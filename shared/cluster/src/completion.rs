@@ -65,7 +65,7 @@ pub fn docker_hosts() -> Vec<CompletionCandidate> {
 
 /// The contexts of the docker client.
 pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
-    let names = containers::docker::context_names(&containers::docker::Environment::from_process());
+    let names = docker_client::context_names(&docker_client::Environment::from_process());
     names.into_iter().map(CompletionCandidate::new).collect()
 }
 

@@ -2,5 +2,6 @@
 
 //! Converts inspect data to a run command, and re-creates containers.
 
-pub mod docker;
+mod fetch;
 pub mod inspect;
+pub mod recreate;

@@ -30,7 +30,7 @@ pub mod target;
 
 pub use backend::{Backend, Network};
 pub use cluster::Cluster;
-pub use containers::docker::recreate::stamp;
+pub use containers::recreate::stamp;
 pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
 pub use kind::Kind;

@@ -7,7 +7,7 @@ use diagnosis::model::Refusal;
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error(transparent)]
-    Engine(#[from] containers::docker::EngineError),
+    Engine(#[from] docker_client::EngineError),
     /// The connection to the node or the Kubernetes API failed.
     #[error("{}", .0.message())]
     Access(Box<ShownError>),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use containers::docker::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cluster::access::args::{AccessArgs, DockerHostArg};
 use cluster::access::{Disposable, Environment, Login, Origin, Settings};
-use containers::docker::Engine;
 use diagnosis::model::Via;
+use docker_client::Engine;
 
 use super::error::RehearsalError;
 use super::{names, request};

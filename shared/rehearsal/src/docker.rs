@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cluster::access::args::DockerHostArg;
-use containers::docker::{DockerHost, Engine, EngineOptions, Environment, resolve};
+use docker_client::{DockerHost, Engine, EngineOptions, Environment, resolve};
 
 use super::error::RehearsalError;
 

@@ -1,22 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Explain, Kind};
-use containers::docker::EngineError;
+use docker_client::EngineError;
 
 /// A failure to set up a rehearsal, as opposed to a failure of the rehearsed operation.
 #[derive(Debug, thiserror::Error)]
 pub enum RehearsalError {
     #[error("the docker engine at \"{host}\" is not on this machine")]
-    NotLocal {
-        host: String,
-    },
+    NotLocal { host: String },
     #[error("a rehearsal needs Linux or macOS")]
     NotHere,
     #[error("the image \"{image}\" is not on the docker engine at \"{host}\"")]
-    NoImage {
-        image: String,
-        host: String,
-    },
+    NoImage { image: String, host: String },
     #[error("the image \"{image}\" did not report its etcd version: {said}")]
     NoEtcd {
         image: String,
@@ -32,23 +27,13 @@ pub enum RehearsalError {
         why: String,
     },
     #[error("the snapshot \"{path}\" could not be loaded: {why}")]
-    Snapshot {
-        path: String,
-        why: String,
-    },
+    Snapshot { path: String, why: String },
     #[error("the rehearsal's member could not be broken: {why}")]
-    Break {
-        why: String,
-    },
+    Break { why: String },
     #[error("\"{path}\" cannot be used: {why}")]
-    File {
-        path: String,
-        why: String,
-    },
+    File { path: String, why: String },
     #[error("the rehearsal {id} is running in another process")]
-    GoesOn {
-        id: String,
-    },
+    GoesOn { id: String },
 }
 
 impl Explain for RehearsalError {

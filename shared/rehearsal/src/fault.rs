@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use containers::docker::Engine;
+use docker_client::Engine;
 
 use super::error::RehearsalError;
 use super::{damage, request, tar_file};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cli::output::Printer;
-use containers::docker::{Engine, EngineError};
 use diagnosis::model::Version;
+use docker_client::{Engine, EngineError};
 
 use super::cluster_spec::ClusterSpec;
 use super::error::RehearsalError;

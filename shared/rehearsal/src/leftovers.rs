@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use containers::docker::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::directory::{self, Mark};

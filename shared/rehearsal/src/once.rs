@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use containers::docker::Engine;
+use docker_client::Engine;
 use serde_json::Value;
 
 use super::error::RehearsalError;

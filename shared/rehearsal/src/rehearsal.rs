@@ -7,8 +7,8 @@ use ::cluster::access::args::DockerHostArg;
 use ::cluster::access::{Login, Settings};
 use base::error::ShownError;
 use cli::output::Printer;
-use containers::docker::Engine;
 use diagnosis::model::Version;
+use docker_client::Engine;
 
 use super::cluster_spec::ClusterSpec;
 use super::directory::Directory;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use containers::docker::Engine;
+use docker_client::Engine;
 
 use super::error::RehearsalError;
 use super::once::{Said, once};

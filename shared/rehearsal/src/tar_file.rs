@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use containers::docker::Engine;
+use docker_client::Engine;
 use futures_util::{Stream, StreamExt as _, stream};
 
 use super::error::RehearsalError;

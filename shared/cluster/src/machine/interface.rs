@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use containers::docker::{Engine, TunnelStream};
+use docker_client::{Engine, TunnelStream};
 use jiff::Timestamp;
 
 use crate::etcd::Stream;

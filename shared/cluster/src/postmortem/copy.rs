@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::{Buf as _, Bytes};
 use cli::system::{free_bytes, private_file};
-use containers::docker::{Engine, EngineError};
+use docker_client::{Engine, EngineError};
 use futures_util::StreamExt as _;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use containers::docker::{Engine, EngineOptions, Environment, resolve};
 use db_report::{wal_identity, wal_identity_of};
 use diagnosis::model::{ProcessKind, ProcessObservation};
+use docker_client::{Engine, EngineOptions, Environment, resolve};
 use serde_json::Value;
 
 use super::candidate::Candidate;

@@ -6,15 +6,9 @@ use base::error::{Explain, Kind};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InspectError {
     #[error("{origin} is not valid JSON: {why}")]
-    NotJson {
-        origin: String,
-        why: String,
-    },
+    NotJson { origin: String, why: String },
     #[error("{origin} is not the output of `docker inspect`: {why}")]
-    NotInspect {
-        origin: String,
-        why: &'static str,
-    },
+    NotInspect { origin: String, why: &'static str },
     #[error("{origin} is the inspect data of {what}")]
     WrongThing {
         origin: String,
@@ -41,10 +35,7 @@ pub enum InspectError {
     #[error("container {name:?} has no image, so `docker run` cannot create it")]
     NoImage { name: String },
     #[error("nothing to change: {why}")]
-    NoMatch {
-        why: String,
-        hint: Option<String>,
-    },
+    NoMatch { why: String, hint: Option<String> },
     #[error("\"{value}\" is not {form}")]
     BadChange {
         value: String,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use containers::docker::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;

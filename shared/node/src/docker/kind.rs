@@ -5,8 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Settings};
-use containers::docker::{Engine, EngineOptions, Environment, resolve};
 use diagnosis::model::{ProcessKind, ProcessObservation, Refusal, RefusalId};
+use docker_client::{Engine, EngineOptions, Environment, resolve};
 
 use super::names;
 use super::node::DockerNode;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
 use cluster::machine::Machine;
-use containers::docker::recreate::{
+use containers::inspect::Source;
+use containers::recreate::{
     connect_missing, create, ensure_restart_policy, restart_policy, restarts,
 };
-use containers::docker::{EngineError, ListFilter};
-use containers::inspect::Source;
 use diagnosis::model::ProcessState;
+use docker_client::{EngineError, ListFilter};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -163,7 +163,7 @@ impl MemberManager for DockerNode {
         let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
-            let now = containers::docker::recreate::stamp(Timestamp::now());
+            let now = containers::recreate::stamp(Timestamp::now());
             let kept = names::unused_kept_name(&self.container, stamp, &found.all_kept, &now);
             self.engine.rename_container(id, &kept).await?;
         }
@@ -324,7 +324,7 @@ impl DockerNode {
     /// A container's inspect data, with what is available about its image and the engine.
     async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
         let id = inspect["Id"].as_str().unwrap_or_default();
-        Ok(self.engine.source(id).await?)
+        Ok(Source::fetch(&self.engine, id).await?)
     }
 
     /// Disables restarts, stops the container and waits until it has exited.
@@ -344,7 +344,7 @@ impl DockerNode {
                 }
             }
             if current["State"]["Paused"].as_bool() == Some(true) {
-                let path = format!("/containers/{}/unpause", containers::docker::segment(id));
+                let path = format!("/containers/{}/unpause", docker_client::segment(id));
                 self.engine.post(&path).await?;
             }
             self.engine.stop_container(id, None).await?;

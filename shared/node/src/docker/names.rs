@@ -2,8 +2,8 @@
 
 //! The names of containers that were set aside.
 
-pub use containers::docker::recreate::kept_name as kept;
-use containers::docker::recreate::parse_kept;
+pub use containers::recreate::kept_name as kept;
+use containers::recreate::parse_kept;
 
 /// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
 /// `now`.

@@ -2,9 +2,9 @@
 
 use std::cell::RefCell;
 
-use ::containers::docker::Engine;
 use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, Version};
+use docker_client::Engine;
 use node_helper::HelperSource;
 use serde_json::Value;
 

@@ -20,7 +20,7 @@ pub fn create(container: &str, request: &Request, all_networks: bool) -> String 
         .filter(|_| !all_networks)
         .map(|endpoint| {
             let body = json!({ "Container": container, "EndpointConfig": endpoint.settings });
-            let network = containers::docker::segment(&endpoint.network);
+            let network = docker_client::segment(&endpoint.network);
             post(&format!("networks/{network}/connect"), &body)
         })
         .collect();

@@ -3,8 +3,8 @@
 //! etcd's settings in a `--config-file` of the container.
 
 use cluster::access::parse_config_file;
-use containers::docker::{Engine, EntryKind};
 use diagnosis::model::{EtcdConfig, RefusalId};
+use docker_client::{Engine, EntryKind};
 use serde_json::{Value, json};
 
 use super::mounts;

@@ -8,8 +8,8 @@ use cluster::access::{PodLog, file_tail, pod_logs, running_servers};
 use cluster::cri;
 use cluster::kubernetes::EtcdPod;
 use cluster::machine::Machine;
-use containers::docker::ListFilter;
 use diagnosis::model::{ProcessState, RefusalId};
+use docker_client::ListFilter;
 
 use super::control_plane::{ControlPlane, labels};
 use super::manifest::Manifest;

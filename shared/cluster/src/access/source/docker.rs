@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use containers::docker::{
-    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
-};
 use diagnosis::model::{
     EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
+};
+use docker_client::{
+    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
 };
 use net::{Pem, TlsMaterial};
 use serde_json::Value;

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use containers::docker::{Engine, EngineError};
+use docker_client::{Engine, EngineError};
 
 /// How long an engine may take to finish a create request that was cancelled.
 const CREATE_WAIT: Duration = Duration::from_secs(2);

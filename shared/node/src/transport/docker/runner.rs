@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::machine::{self, Machine};
-use containers::docker::{Engine, EngineError};
+use docker_client::{Engine, EngineError};
 use node_helper::Outcome;
 use serde_json::{Value, json};
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Explain, Kind};
-
-use crate::docker::EngineError;
+use docker_client::EngineError;
 
 /// A failure to re-create a container. The old container is in its original state, except after
 /// [`Self::NotBack`], [`Self::Lost`] and [`Self::NotKept`].
@@ -30,9 +29,7 @@ pub enum RecreateError {
         why: String,
     },
     #[error("stopped; \"{name}\" is in its original state")]
-    Interrupted {
-        name: String,
-    },
+    Interrupted { name: String },
     #[error("\"{name}\" cannot be re-created: {why}")]
     Unfit {
         name: String,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use docker_client::{Created, Engine, EngineError};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -13,8 +14,7 @@ use super::recover::sweep;
 use super::retry::{is_passing, patiently};
 use super::watch::comes_up;
 use super::{Plan, RecreateError, Stop};
-use crate::docker::{Created, Engine, EngineError};
-use crate::inspect::differing_fields;
+use crate::inspect::{Source, differing_fields};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Done {
@@ -271,8 +271,7 @@ async fn steps(
             .await;
         set.map_err(at("setting the new container's restart policy"))?;
     }
-    let source = engine
-        .source(&old.new_id)
+    let source = Source::fetch(engine, &old.new_id)
         .await
         .map_err(at("reading the new container"))?;
     go_on()?;

@@ -12,11 +12,11 @@ use tokio::time::{Instant, timeout};
 
 use super::stream::{Stream, TunnelStream, translate};
 use super::{named_pipe, ssh, tcp, tls, unix};
-use crate::docker::{DockerHost, Endpoint, EngineError};
+use crate::{DockerHost, Endpoint, EngineError};
 
 /// Opens byte streams to one engine. Clones share their state, including the ssh session.
 #[derive(Clone)]
-pub(in crate::docker) struct Connector(Arc<Inner>);
+pub(crate) struct Connector(Arc<Inner>);
 
 struct Inner {
     name: String,
@@ -57,14 +57,11 @@ type Tunnel =
 /// Carries an [`EngineError`] through hyper, which requires a boxable error.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
-pub(in crate::docker) struct Fault(pub EngineError);
+pub(crate) struct Fault(pub EngineError);
 
 impl Connector {
     /// Validates the endpoint without connecting to it.
-    pub(in crate::docker) fn new(
-        endpoint: &Endpoint,
-        allowed: Duration,
-    ) -> Result<Self, EngineError> {
+    pub(crate) fn new(endpoint: &Endpoint, allowed: Duration) -> Result<Self, EngineError> {
         let name = endpoint.host.to_string();
         let transport = match &endpoint.host {
             DockerHost::Unix { path } => Transport::Unix(unix::Unix::new(path)),
@@ -99,7 +96,7 @@ impl Connector {
         })))
     }
 
-    pub(in crate::docker) fn through(name: String, tunnel: Tunnel, allowed: Duration) -> Self {
+    pub(crate) fn through(name: String, tunnel: Tunnel, allowed: Duration) -> Self {
         Self(Arc::new(Inner {
             name,
             transport: Transport::Tunnel(tunnel),
@@ -108,17 +105,17 @@ impl Connector {
         }))
     }
 
-    pub(in crate::docker) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.0.name
     }
 
-    pub(in crate::docker) fn allowed(&self) -> Duration {
+    pub(crate) fn allowed(&self) -> Duration {
         self.0.allowed
     }
 
     /// Sleeps for `time`, not counting the time spent connecting, which has its own timeout. On a
     /// busy node, an ssh login takes longer than the timeout of most calls.
-    pub(in crate::docker) async fn spent(&self, time: Duration) {
+    pub(crate) async fn spent(&self, time: Duration) {
         let mut making = self.0.making.subscribe();
         let counted = async {
             let mut left = time;

@@ -3,11 +3,11 @@
 //! The old containers that earlier runs kept.
 
 use base::error::ShownError;
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names::parse_kept;
 use super::recover::ran_since;
-use crate::docker::{Engine, EngineError, ListFilter};
 
 /// Returns the names of the old versions of `containers` that are safe to remove.
 pub async fn removable(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use docker_client::{ApiVersion, Engine, EngineError};
 use serde_json::json;
 
 use super::life::{Life, id_of, if_there, life};
@@ -9,8 +10,7 @@ use super::names::{AUTO_REMOVE, InFlight, in_flight_name};
 use super::operations::{connect_missing, create, ensure_restart_policy};
 use super::retry::{is_passing, patiently};
 use super::{Plan, RecreateError};
-use crate::docker::{ApiVersion, Engine, EngineError};
-use crate::inspect::Request;
+use crate::inspect::{Request, Source};
 
 /// Restores the old container. Every step checks the current state and can be repeated, so this
 /// works wherever the re-creation stopped.
@@ -208,7 +208,7 @@ async fn bring_back_vanished(
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.
 async fn of_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
-    let Some(source) = if_there(engine.source(copy).await)? else {
+    let Some(source) = if_there(Source::fetch(engine, copy).await)? else {
         return Ok(None);
     };
     let mut request = Request::from_source(&source);

@@ -9,13 +9,9 @@ use super::EngineError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DockerHost {
     /// `unix:///path`.
-    Unix {
-        path: PathBuf,
-    },
+    Unix { path: PathBuf },
     /// `npipe:////./pipe/name`, on Windows.
-    NamedPipe {
-        path: PathBuf,
-    },
+    NamedPipe { path: PathBuf },
     /// `tcp://host:port` or `http://host:port`. TLS is configured separately.
     Tcp {
         /// An IPv6 address is stored without brackets.

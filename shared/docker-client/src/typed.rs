@@ -6,7 +6,7 @@ use bollard::errors::Error;
 use bollard::{ClientVersion, Docker};
 
 use super::connect::Fault;
-use super::{Engine, EngineError, http};
+use super::{Engine, EngineError, http_client};
 
 /// The newest API that bollard's types support.
 const BOLLARD_API: super::ApiVersion = super::ApiVersion::new(1, 53);
@@ -40,7 +40,7 @@ impl Engine {
             Error::DockerResponseServerError {
                 status_code,
                 message,
-            } => http::typed_status(status_code, what, message),
+            } => http_client::typed_status(status_code, what, message),
             Error::RequestTimeoutError => EngineError::TimedOut {
                 host: self.host().to_owned(),
                 what: what.to_owned(),

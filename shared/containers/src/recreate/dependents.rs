@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
-use crate::docker::{Engine, EngineError, ListFilter};
 use crate::inspect::Source;
 
 /// Lists the containers that use this one's network, PID or IPC namespace or volumes, or that link

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
 use super::retry::patiently;
-use crate::docker::{Engine, EngineError};
 use crate::inspect::mask_text;
 
 const POLL: Duration = Duration::from_millis(200);

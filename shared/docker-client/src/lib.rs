@@ -16,13 +16,11 @@ mod context_names;
 mod engine;
 mod error;
 mod host;
-mod http;
+mod http_client;
 mod lifecycle;
 mod log_lines;
 mod pull;
-pub mod recreate;
 mod resolve;
-mod sources;
 mod tar_entries;
 mod typed;
 

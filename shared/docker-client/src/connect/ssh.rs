@@ -23,8 +23,8 @@ mod on_unix {
     use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
     use tokio::sync::Mutex;
 
-    use crate::docker::EngineError;
-    use crate::docker::connect::stream::Stream;
+    use crate::EngineError;
+    use crate::connect::stream::Stream;
 
     /// An ssh control master that outlives this process, as after SIGKILL, exits after this time.
     const MASTER_IDLE_SECONDS: usize = 600;
@@ -32,7 +32,7 @@ mod on_unix {
     /// instead of waiting for a TCP timeout.
     const ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-    pub(in crate::docker::connect) struct Ssh {
+    pub(in crate::connect) struct Ssh {
         user: Option<String>,
         host: String,
         port: Option<u16>,
@@ -42,7 +42,7 @@ mod on_unix {
     }
 
     impl Ssh {
-        pub(in crate::docker::connect) fn new(
+        pub(in crate::connect) fn new(
             user: Option<&str>,
             host: &str,
             port: Option<u16>,
@@ -59,10 +59,7 @@ mod on_unix {
             }
         }
 
-        pub(in crate::docker::connect) async fn connect(
-            &self,
-            name: &str,
-        ) -> Result<Stream, EngineError> {
+        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
             let session = self.session(name).await?;
             let mut command = session.arc_command("docker");
             if let Some(path) = &self.path {
@@ -261,13 +258,13 @@ mod on_unix {
 
 #[cfg(not(unix))]
 mod elsewhere {
-    use crate::docker::EngineError;
-    use crate::docker::connect::stream::Stream;
+    use crate::EngineError;
+    use crate::connect::stream::Stream;
 
-    pub(in crate::docker::connect) struct Ssh;
+    pub(in crate::connect) struct Ssh;
 
     impl Ssh {
-        pub(in crate::docker::connect) fn new(
+        pub(in crate::connect) fn new(
             _user: Option<&str>,
             _host: &str,
             _port: Option<u16>,
@@ -277,10 +274,7 @@ mod elsewhere {
             Self
         }
 
-        pub(in crate::docker::connect) async fn connect(
-            &self,
-            name: &str,
-        ) -> Result<Stream, EngineError> {
+        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
             Err(EngineError::Unsupported {
                 host: name.to_owned(),
                 why: "ssh connections require a Unix system; use tcp with TLS",

@@ -3,12 +3,12 @@
 //! Checks for a run that follows an interrupted one.
 
 use base::error::ShownError;
+use docker_client::{Engine, EngineError};
 
 use super::life::id_of;
 use super::names::{next_name, parse_in_flight};
 use super::recover::{Leftover, leftovers};
-use crate::docker::{Engine, EngineError};
-use crate::inspect::{Changes, InspectError, change_source};
+use crate::inspect::{Changes, InspectError, Source, change_source};
 
 /// Returns whether an interrupted run already applied `changes`: a setting that they remove is
 /// gone, or the old name is gone after a rename.
@@ -18,7 +18,7 @@ pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<b
         Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
         Err(error) => return Err(error.into()),
     };
-    let mut source = engine.source(id_of(&found)).await?;
+    let mut source = Source::fetch(engine, id_of(&found)).await?;
     let changed = change_source(&mut source, changes);
     Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
 }

@@ -2,9 +2,9 @@
 
 //! The operations of a re-creation, shared by `docker-inspect-run` and `kubectl etcd-replace`.
 
+use docker_client::{Created, Engine, EngineError};
 use serde_json::Value;
 
-use crate::docker::{Created, Engine, EngineError};
 use crate::inspect::{Endpoint, Request};
 
 /// A container's restart policy and its maximum retry count. An empty policy means `no`.

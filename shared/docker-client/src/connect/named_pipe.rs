@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::windows::named_pipe::ClientOptions;
 
 use super::stream::Stream;
-use crate::docker::EngineError;
+use crate::EngineError;
 
 /// `ERROR_PIPE_BUSY` in winerror.h: all instances of the pipe are temporarily in use.
 const BUSY: i32 = 231;

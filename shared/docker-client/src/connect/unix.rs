@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::stream::Stream;
-use crate::docker::EngineError;
+use crate::EngineError;
 
 pub(super) struct Unix {
     path: PathBuf,

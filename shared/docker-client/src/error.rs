@@ -10,39 +10,24 @@ use net::TlsError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
     #[error("\"{value}\" is not the address of a docker engine: {why}")]
-    BadHost {
-        value: String,
-        why: String,
-    },
+    BadHost { value: String, why: String },
     #[error("{first} and {second} cannot be used together")]
     Conflict {
         first: &'static str,
         second: &'static str,
     },
     #[error("there is no docker context \"{name}\" in \"{folder}\"")]
-    NoContext {
-        name: String,
-        folder: String,
-    },
+    NoContext { name: String, folder: String },
     #[error("cannot use the docker configuration file \"{path}\": {why}")]
-    ConfigFile {
-        path: String,
-        why: String,
-    },
+    ConfigFile { path: String, why: String },
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error("there is no docker engine at \"{host}\": the socket does not exist")]
-    SocketMissing {
-        host: String,
-    },
+    SocketMissing { host: String },
     #[error("no permission to use the docker engine at \"{host}\"")]
-    PermissionDenied {
-        host: String,
-    },
+    PermissionDenied { host: String },
     #[error("the docker engine at \"{host}\" does not accept connections")]
-    Refused {
-        host: String,
-    },
+    Refused { host: String },
     /// The call may or may not have taken effect.
     #[error("the docker engine at \"{host}\" did not respond within {seconds} s ({what})")]
     TimedOut {
@@ -52,44 +37,23 @@ pub enum EngineError {
     },
     /// ssh could not reach the host, or docker could not be run there.
     #[error("cannot reach the docker engine at \"{host}\" through ssh: {stderr}")]
-    Ssh {
-        host: String,
-        stderr: String,
-    },
+    Ssh { host: String, stderr: String },
     #[error("\"{host}\" cannot be used on this system: {why}")]
-    Unsupported {
-        host: String,
-        why: &'static str,
-    },
+    Unsupported { host: String, why: &'static str },
     #[error("cannot establish a TLS connection to the docker engine at \"{host}\": {why}")]
-    TlsHandshake {
-        host: String,
-        why: String,
-    },
+    TlsHandshake { host: String, why: String },
     #[error("the connection to the docker engine at \"{host}\" failed: {why}")]
-    Connection {
-        host: String,
-        why: String,
-    },
+    Connection { host: String, why: String },
     #[error("the server at \"{host}\" is not a docker engine: {why}")]
-    NotAnEngine {
-        host: String,
-        why: String,
-    },
+    NotAnEngine { host: String, why: String },
     /// HTTP status 404.
     #[error("{message}")]
-    NotFound {
-        message: String,
-    },
+    NotFound { message: String },
     /// HTTP status 409: the object's state or name conflicts with the request.
     #[error("the docker engine rejected the request: {message}")]
-    InConflict {
-        message: String,
-    },
+    InConflict { message: String },
     #[error("the docker engine does not support the required API version: {message}")]
-    ApiVersion {
-        message: String,
-    },
+    ApiVersion { message: String },
     #[error("the docker engine returned status {status} for {what}: {message}")]
     Api {
         status: u16,
@@ -97,15 +61,9 @@ pub enum EngineError {
         message: String,
     },
     #[error("cannot parse the docker engine's response to {what}: {why}")]
-    BadAnswer {
-        what: String,
-        why: String,
-    },
+    BadAnswer { what: String, why: String },
     #[error("{what} is larger than {limit_bytes} bytes")]
-    TooLarge {
-        what: String,
-        limit_bytes: u64,
-    },
+    TooLarge { what: String, limit_bytes: u64 },
 }
 
 impl Explain for EngineError {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use docker_client::{Engine, EngineError, ListFilter};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -14,7 +15,6 @@ use super::names::{
 use super::operations::{ensure_restart_policy, restarts};
 use super::put_back::put_back;
 use super::retry::patiently;
-use crate::docker::{Engine, EngineError, ListFilter};
 
 /// A container that an interrupted run left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use tokio::sync::OnceCell;
 
 use super::api_version::ApiVersion;
 use super::connect::{Connector, TunnelStream};
-use super::http::Http;
+use super::http_client::Http;
 use super::{Endpoint, EngineError};
 
 /// The default timeout of one call.

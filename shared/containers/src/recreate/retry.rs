@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::docker::EngineError;
+use docker_client::EngineError;
 
 /// How long to wait for an engine to restart.
 const PATIENCE: Duration = Duration::from_secs(120);

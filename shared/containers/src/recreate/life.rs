@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use docker_client::EngineError;
 use serde_json::{Value, json};
 
 use super::operations::restart_policy;
-use crate::docker::EngineError;
 
 /// Whether a container has run, according to its inspect data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

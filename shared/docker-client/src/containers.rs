@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use http::Method;
 use serde_json::{Value, json};
 
 use super::engine::{query, segment};
-use super::{Engine, EngineError};
+use super::{ApiVersion, Engine, EngineError, Reply};
+
+/// The newest API that distinguishes a requested MAC address from a generated one. API 1.52 removed
+/// `Config.MacAddress`.
+const INSPECT_API: ApiVersion = ApiVersion::new(1, 51);
 
 /// Selects the containers to list. The engine combines different keys with AND.
 #[derive(Debug, Clone, Default)]
@@ -44,6 +49,24 @@ impl Engine {
     pub async fn inspect_container(&self, container: &str) -> Result<Value, EngineError> {
         let path = inspect_path(container)?;
         self.object(&path).await
+    }
+
+    /// Inspects a container in the API version that loses no setting, and returns the whole response.
+    pub async fn inspect_reply(&self, container: &str) -> Result<Reply, EngineError> {
+        let path = inspect_path(container)?;
+        let reply = self.call(Method::GET, &path, None).await?;
+        match reply.api_version {
+            Some(newest) if newest > INSPECT_API => {
+                let path = format!("/v{INSPECT_API}{path}");
+                match self.get_json(&path).await {
+                    Ok(json) => Ok(Reply { json, ..reply }),
+                    // The engine's `min-api-version` is higher. Its newest API lacks only that field.
+                    Err(EngineError::ApiVersion { .. }) => Ok(reply),
+                    Err(error) => Err(error),
+                }
+            }
+            _ => Ok(reply),
+        }
     }
 
     /// Inspects a container by its exact name. The engine's own lookup falls back to ID prefixes,
@@ -93,7 +116,7 @@ impl Engine {
     }
 }
 
-pub(super) fn inspect_path(container: &str) -> Result<String, EngineError> {
+fn inspect_path(container: &str) -> Result<String, EngineError> {
     let name = container.strip_prefix('/').unwrap_or(container);
     let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
     // No container has such a name, and "..", "/" or "" would address a different API route.

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::stream::Stream;
-use crate::docker::EngineError;
+use crate::EngineError;
 
 /// TLS over TCP, for `dockerd --tlsverify`.
 pub(super) struct Tls {

@@ -8,14 +8,14 @@ use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::docker::EngineError;
+use crate::EngineError;
 
 /// The byte stream that every transport provides.
 pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
 
 /// Adapts a transport's stream to hyper's I/O traits.
-pub(in crate::docker) struct Stream(TokioIo<Box<dyn TunnelStream>>);
+pub(crate) struct Stream(TokioIo<Box<dyn TunnelStream>>);
 
 impl Stream {
     pub(super) fn new(bytes: impl TunnelStream + 'static) -> Self {

@@ -2,7 +2,7 @@
 
 use tokio::net::TcpStream;
 
-use crate::docker::EngineError;
+use crate::EngineError;
 
 pub(super) struct Tcp {
     host: String,

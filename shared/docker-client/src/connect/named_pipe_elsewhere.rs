@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::stream::Stream;
-use crate::docker::EngineError;
+use crate::EngineError;
 
 /// A placeholder for systems other than Windows, where `npipe://` addresses are rejected.
 pub(super) struct NamedPipe;

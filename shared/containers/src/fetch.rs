@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the inspect data of containers, and of what they refer to, from an engine.
+
+use std::collections::BTreeMap;
+
+use docker_client::{Engine, EngineError, ListFilter, Reply};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde_json::{Map, Value};
+
+use crate::inspect::{EngineFacts, Source, names_image, referred_ids};
+
+/// The number of concurrent calls. Over ssh, each needs its own channel.
+const PARALLEL: usize = 8;
+
+impl Source {
+    /// Fetches the inspect data, actual image and engine defaults of each container, in the given
+    /// order.
+    pub async fn fetch_many(
+        engine: &Engine,
+        containers: &[String],
+    ) -> Result<Vec<Self>, EngineError> {
+        sources_of(engine, containers, false).await
+    }
+
+    /// Fetches every container, skipping those that are removed in the meantime.
+    pub async fn fetch_all(engine: &Engine) -> Result<Vec<Self>, EngineError> {
+        let filter = ListFilter {
+            all: true,
+            ..ListFilter::default()
+        };
+        let list = engine.list_containers(&filter).await?;
+        let ids: Vec<String> = list
+            .iter()
+            .map(|container| text(container, "Id").to_owned())
+            .collect();
+        sources_of(engine, &ids, true).await
+    }
+
+    pub async fn fetch(engine: &Engine, container: &str) -> Result<Self, EngineError> {
+        let mut sources = Self::fetch_many(engine, &[container.to_owned()]).await?;
+        sources.pop().ok_or_else(|| EngineError::NotFound {
+            message: format!("No such container: {container}"),
+        })
+    }
+}
+
+async fn sources_of(
+    engine: &Engine,
+    containers: &[String],
+    may_vanish: bool,
+) -> Result<Vec<Source>, EngineError> {
+    let inspects = async {
+        let replies: Vec<Option<Reply>> = stream::iter(containers)
+            .map(async |name| match engine.inspect_reply(name).await {
+                Ok(reply) => Ok(Some(reply)),
+                Err(EngineError::NotFound { .. }) if may_vanish => Ok(None),
+                Err(error) => Err(error),
+            })
+            .buffered(PARALLEL)
+            .try_collect()
+            .await?;
+        Ok::<_, EngineError>(replies.into_iter().flatten().collect::<Vec<Reply>>())
+    };
+    let inspects = async {
+        let replies = inspects.await?;
+        let images = images_of(engine, &replies).await?;
+        let names = names_of(engine, &replies).await?;
+        Ok::<_, EngineError>((replies, images, names))
+    };
+    // `info` is slow, so request it concurrently.
+    let (found, info) = tokio::join!(inspects, engine.info());
+    let (replies, images, names) = found?;
+    let info = info?;
+    let mut sources = Vec::with_capacity(replies.len());
+    for reply in replies {
+        let api = reply.api_version.map(|api| (api.major, api.minor));
+        let mut facts = EngineFacts::from_info(&info, api);
+        facts.podman |= reply
+            .server
+            .is_some_and(|server| server.starts_with("Libpod"));
+        let container = needed(reply.json, &OF_CONTAINERS);
+        let image = images.get(text(&container, "Image")).cloned().flatten();
+        let image_now = match (&image, container.pointer("/Config/Image")) {
+            (Some(image), Some(Value::String(word))) if !names_image(word, image) => {
+                image_id(engine, word).await?
+            }
+            _ => None,
+        };
+        sources.push(Source {
+            container,
+            image,
+            image_now,
+            engine: facts,
+            names: names.clone(),
+        });
+    }
+    Ok(sources)
+}
+
+/// Fetches the containers' images by ID. A removed image maps to `None`.
+async fn images_of(
+    engine: &Engine,
+    replies: &[Reply],
+) -> Result<BTreeMap<String, Option<Value>>, EngineError> {
+    let mut ids: Vec<&str> = replies
+        .iter()
+        .map(|reply| text(&reply.json, "Image"))
+        .collect();
+    ids.sort_unstable();
+    ids.dedup();
+    stream::iter(ids)
+        .map(async |id| match engine.inspect_image(id).await {
+            Ok(image) => Ok((id.to_owned(), Some(needed(image, &OF_IMAGES)))),
+            Err(EngineError::NotFound { .. }) => Ok((id.to_owned(), None)),
+            Err(error) => Err(error),
+        })
+        .buffered(PARALLEL)
+        .try_collect()
+        .await
+}
+
+async fn names_of(engine: &Engine, replies: &[Reply]) -> Result<Map<String, Value>, EngineError> {
+    let mut names = Map::new();
+    for id in replies.iter().flat_map(|reply| referred_ids(&reply.json)) {
+        if names.contains_key(&id) {
+            continue;
+        }
+        match engine.inspect_container(&id).await {
+            Ok(container) => {
+                let name = text(&container, "Name").trim_start_matches('/');
+                names.insert(id, Value::from(name));
+            }
+            // A removed container can only be referred to by its ID.
+            Err(EngineError::NotFound { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    for reply in replies {
+        let mode = reply
+            .json
+            .pointer("/HostConfig/NetworkMode")
+            .and_then(Value::as_str);
+        let Some(mode) = mode.filter(|mode| is_id(mode)) else {
+            continue;
+        };
+        match engine.inspect_network(mode).await {
+            Ok(network) => {
+                names.insert(mode.to_owned(), Value::from(text(&network, "Name")));
+            }
+            Err(EngineError::NotFound { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(names)
+}
+
+async fn image_id(engine: &Engine, word: &str) -> Result<Option<String>, EngineError> {
+    match engine.inspect_image(word).await {
+        Ok(image) => Ok(Some(text(&image, "Id").to_owned())),
+        Err(EngineError::NotFound { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns whether a network mode looks like a network ID. Nothing else shows this before the
+/// container's first start.
+fn is_id(mode: &str) -> bool {
+    mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// The fields needed to build a command. Dropping the others halves the memory used by each of
+/// possibly hundreds of containers.
+const OF_IMAGES: [&str; 4] = ["Id", "RepoTags", "RepoDigests", "Config"];
+const OF_CONTAINERS: [&str; 9] = [
+    "Id",
+    "Name",
+    "Image",
+    "ImageManifestDescriptor",
+    "Config",
+    "HostConfig",
+    "NetworkSettings",
+    "Mounts",
+    "State",
+];
+
+fn needed(mut object: Value, keys: &[&str]) -> Value {
+    if let Some(map) = object.as_object_mut() {
+        map.retain(|key, _| keys.contains(&key.as_str()));
+    }
+    object
+}
+
+fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+    value.get(key).and_then(Value::as_str).unwrap_or_default()
+}
