@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::ShownError;
+use base::terminal::{visible, visible_json};
 use cli::output::Printer;
 use containers::inspect::{
     Changed, EditedContainer, InspectError, Loss, Request, RunSpec, ShellStyle, Source, Verb, argv,
-    compose, mask_entry, mask_text, prepare, redact, run_spec, shell, visible, visible_json,
+    compose, mask_entry, mask_text, prepare, redact, run_spec, shell,
 };
 
 use crate::args::{Cli, Format};

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::terminal::visible;
 use cli::output::{Printer, Steps};
-use containers::inspect::{Changes, Source, prepare, visible};
+use containers::inspect::{Changes, Source, prepare};
 use containers::recreate::{
     Plan, check_owner, chosen_ports, dependents, is_done, own_files, own_name, recreate as act,
 };

@@ -6,6 +6,8 @@ pub mod error;
 pub mod human;
 pub mod retry;
 pub mod shell;
+pub mod stamp;
 pub mod stop_flag;
+pub mod terminal;
 pub mod wrap;
 pub mod yaml;

@@ -4,7 +4,7 @@ use etcd_files::FilesReport;
 use serde::Serialize;
 
 use super::next::next_steps;
-use super::printable::printable_json;
+use base::terminal::printable_json;
 
 /// The name and version of the JSON; fields are added under the same version, never changed.
 const SCHEMA: &str = "kubectl-etcd-health/db/v1";

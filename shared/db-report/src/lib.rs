@@ -6,7 +6,6 @@
 mod exit;
 mod json;
 mod next;
-mod printable;
 mod progress;
 mod text;
 
@@ -23,6 +22,5 @@ pub use etcd_files::{
 pub use exit::exit_code;
 pub use json::render_json;
 pub use next::next_steps;
-pub use printable::{printable, printable_json};
 pub use progress::follow;
 pub use text::render;

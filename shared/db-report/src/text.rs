@@ -10,7 +10,7 @@ use etcd_files::{
 };
 
 use super::next::next_steps;
-use super::printable::printable;
+use base::terminal::printable;
 
 /// Faults shown in full; the JSON has more.
 const SHOWN_FAULTS: usize = 20;

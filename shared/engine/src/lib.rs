@@ -29,8 +29,8 @@ mod step_id;
 pub mod target;
 
 pub use backend::{Backend, Network};
+pub use base::stamp::stamp;
 pub use cluster::Cluster;
-pub use containers::recreate::stamp;
 pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
 pub use kind::Kind;

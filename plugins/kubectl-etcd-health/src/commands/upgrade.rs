@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use base::error::ShownError;
+use base::terminal::{printable, printable_json};
 use cli::output::Printer;
 use cluster::access::settings;
-use db_report::{FilesReport, Verdict, printable, printable_json, read_v2_content};
+use db_report::{FilesReport, Verdict, read_v2_content};
 use diagnosis::upgrade::{
     DataDirectory, UpgradeReport, UpgradeTarget, UpgradeVerdict, V2Store, check_cluster,
     check_data_directory,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict, printable};
+use base::terminal::printable;
+use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict};
 
 /// Faults that are named; the command tells of all.
 const MAX_FAULTS: usize = 2;

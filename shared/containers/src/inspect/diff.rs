@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::terminal::{visible, visible_json};
 use serde_json::Value;
 
 use super::Source;
 use super::endpoints;
 use super::json::{at, list, text};
 use super::redact::{mask_command, mask_field};
-use super::render::{visible, visible_json};
 
 /// Appended to the field of a variable that is set more than once.
 const AGAIN: &str = " again";

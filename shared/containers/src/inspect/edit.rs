@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use base::terminal::visible;
+
 use super::build::run_spec;
 use super::change::{Changed, Changes, change_request, change_source};
 use super::diff::diff;
-use super::{InspectError, Request, Source, mask_text, visible};
+use super::{InspectError, Request, Source, mask_text};
 
 /// A container with the requested changes applied.
 pub struct EditedContainer {

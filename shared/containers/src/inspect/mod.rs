@@ -42,7 +42,7 @@ pub(crate) use made::differing_fields;
 use redact::mask_field;
 pub use redact::{mask_entry, mask_text, redact};
 pub(crate) use references::referred_ids;
-pub use render::{ShellStyle, Verb, argv, compose, shell, visible, visible_json};
+pub use render::{ShellStyle, Verb, argv, compose, shell};
 pub use request::Request;
 pub(crate) use request::names_image;
 pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};

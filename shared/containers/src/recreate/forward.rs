@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use base::stamp::stamp;
 use docker_client::{Created, Engine, EngineError};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::names::{AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, stamp};
+use super::names::{AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name};
 use super::operations::{create, restarts};
 use super::plan::dormant;
 use super::put_back::{bring_back_lost, put_back};

@@ -42,7 +42,7 @@ pub use error::RecreateError;
 pub use forward::{Done, recreate};
 pub use interrupted::{is_done, own_name, refuse_last_copy};
 pub use kept::removable;
-pub use names::{InFlight, Next, is_stamp, kept_name, parse_kept, stamp};
+pub use names::{InFlight, Next, kept_name, parse_kept};
 pub use operations::{connect_missing, create, ensure_restart_policy, restart_policy, restarts};
 pub use own_files::own_files;
 pub use owner::check_owner;

@@ -2,9 +2,7 @@
 
 //! Encodes the progress of a re-creation in container names.
 
-use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+use base::stamp::is_stamp;
 
 /// The state that the old container's name records during a re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,11 +26,6 @@ pub struct InFlight {
 
 /// Replaces the restart policy in the name of the copy of a container with `--rm`.
 pub const AUTO_REMOVE: &str = "rm";
-
-/// Formats a time in UTC for use in a name, as in `20261122T100000Z`.
-pub fn stamp(time: Timestamp) -> String {
-    time.strftime("%Y%m%dT%H%M%SZ").to_string()
-}
 
 /// The parts of the new container's temporary name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,22 +114,6 @@ pub fn parse_next(text: &str) -> Option<Next> {
     })
 }
 
-/// Parses a [`stamp`].
-pub fn time_of(stamp: &str) -> Option<Timestamp> {
-    let time = DateTime::strptime("%Y%m%dT%H%M%SZ", stamp).ok()?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
-}
-
-/// Whether the text has the form of a [`stamp`].
-pub fn is_stamp(text: &str) -> bool {
-    text.len() == 16
-        && text.chars().enumerate().all(|(at, c)| match at {
-            8 => c == 'T',
-            15 => c == 'Z',
-            _ => c.is_ascii_digit(),
-        })
-}
-
 fn split(text: &str, word: &str) -> Option<(String, String)> {
     let (name, time) = text.rsplit_once(word)?;
     (is_stamp(time) && !name.is_empty()).then(|| (name.to_owned(), time.to_owned()))
@@ -148,6 +125,9 @@ fn is_hex(text: &str, length: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use base::stamp::{parse_stamp, stamp};
+    use jiff::Timestamp;
+
     use super::*;
 
     #[test]
@@ -182,7 +162,7 @@ mod tests {
             assert_eq!(parse_kept(other), None);
         }
         assert_eq!(stamp(Timestamp::UNIX_EPOCH), "19700101T000000Z");
-        assert_eq!(time_of("19700101T000000Z"), Some(Timestamp::UNIX_EPOCH));
+        assert_eq!(parse_stamp("19700101T000000Z"), Some(Timestamp::UNIX_EPOCH));
         let next = Next {
             name: "my.etcd".to_owned(),
             time: "20261122T100000Z".to_owned(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::stamp::parse_stamp;
 use docker_client::{Engine, EngineError, ListFilter};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -10,7 +11,6 @@ use super::RecreateError;
 use super::life::{Life, has_policy, id_of, if_there, life};
 use super::names::{
     AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, parse_in_flight, parse_next,
-    time_of,
 };
 use super::operations::{ensure_restart_policy, restarts};
 use super::put_back::put_back;
@@ -251,7 +251,7 @@ const MARGIN: Duration = Duration::from_secs(60);
 pub fn ran_since(container: &Value, time: &str) -> bool {
     let started = container.pointer("/State/StartedAt");
     let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);
-    match (started, time_of(time)) {
+    match (started, parse_stamp(time)) {
         (Some(Ok(started)), Some(time)) => started > time + MARGIN,
         _ => false,
     }

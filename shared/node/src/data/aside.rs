@@ -33,7 +33,7 @@ pub async fn set_aside(
         let is_taken = !absent(&to) || copy.as_ref().is_some_and(|copy| !absent(copy));
         if !absent(&path) && is_taken {
             // An interrupted run set the first data aside already; what is there now is newer.
-            to = names::aside(&path, &containers::recreate::stamp(Timestamp::now()));
+            to = names::aside(&path, &base::stamp::stamp(Timestamp::now()));
         }
         if !absent(&path) {
             let lines = runner.run(&["rename", &path, &to], None).await?;

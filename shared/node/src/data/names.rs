@@ -2,7 +2,7 @@
 
 //! The names of the files that the tool creates in a member's data directory.
 
-pub use containers::recreate::is_stamp;
+pub use base::stamp::is_stamp;
 
 pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 

@@ -163,7 +163,7 @@ impl MemberManager for DockerNode {
         let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
-            let now = containers::recreate::stamp(Timestamp::now());
+            let now = base::stamp::stamp(Timestamp::now());
             let kept = names::unused_kept_name(&self.container, stamp, &found.all_kept, &now);
             self.engine.rename_container(id, &kept).await?;
         }

@@ -53,8 +53,7 @@ impl MemberManager for ServiceManager {
         };
         let files = self.join_files(&service, new).await?;
         let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
-        join_commands
-            .extend(self.manifest_command(&containers::recreate::stamp(jiff::Timestamp::now())));
+        join_commands.extend(self.manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
             name: name.clone(),
             definition: json!({ "unit": text, "guarded": service.is_guarded() }),

@@ -178,7 +178,7 @@ impl ServiceManager {
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
             return Ok(());
         }
-        let kept = kept_manifest(server, &containers::recreate::stamp(jiff::Timestamp::now()));
+        let kept = kept_manifest(server, &base::stamp::stamp(jiff::Timestamp::now()));
         self.control
             .helper(&["rename", &manifest, &kept], None)
             .await

@@ -206,7 +206,7 @@ impl MemberManager for StaticPodNode {
             manifests.staged.map(|_| names::staged()),
         ];
         if let Some(new) = new.into_iter().flatten().next() {
-            let now = containers::recreate::stamp(jiff::Timestamp::now());
+            let now = base::stamp::stamp(jiff::Timestamp::now());
             self.run_helper(&["rename", &new, &names::kept(&now)])
                 .await?;
         }
@@ -381,7 +381,7 @@ impl StaticPodNode {
         }
         let mut to = names::kept(stamp);
         if manifests.kept.contains(&to) {
-            to = names::kept(&containers::recreate::stamp(jiff::Timestamp::now()));
+            to = names::kept(&base::stamp::stamp(jiff::Timestamp::now()));
         }
         self.run_helper(&["rename", &names::stopped(), &to]).await
     }

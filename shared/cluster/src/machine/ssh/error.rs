@@ -2,7 +2,7 @@
 
 use base::error::{Kind, ShownError};
 use base::shell;
-use db_report::printable;
+use base::terminal::printable;
 
 use super::destination::Destination;
 

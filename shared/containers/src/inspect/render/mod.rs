@@ -8,10 +8,8 @@ mod compose_file;
 mod compose_resources;
 mod compose_volumes;
 mod shell;
-mod visible;
 mod yaml;
 
 pub use argv::argv;
 pub use compose::compose;
 pub use shell::{ShellStyle, Verb, shell};
-pub use visible::{visible, visible_json};

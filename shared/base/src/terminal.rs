@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Escapes untrusted text, so that it cannot control the terminal or reverse the text direction.
+
 use std::fmt::Write as _;
 
-use base::human::controls_terminal;
+use serde_json::Value;
 
-/// Text for a terminal: what would steer it, or turn the direction of what is shown, becomes an
-/// escape such as `\u{1b}`. Names and keys come from a file that anyone may have written.
+use crate::human::controls_terminal;
+
+/// Replaces each unsafe character with a numeric escape such as `\u{1b}`.
 pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
@@ -18,8 +21,7 @@ pub fn printable(text: &str) -> String {
     shown
 }
 
-/// JSON that means the same with such characters escaped. They can stand only within its strings;
-/// the line breaks between its parts stay.
+/// Escapes the unsafe characters in JSON text, without changing its meaning or its line breaks.
 pub fn printable_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for c in json.chars() {
@@ -30,6 +32,41 @@ pub fn printable_json(json: &str) -> String {
         }
     }
     shown
+}
+
+/// Like [`printable`], but uses short escapes such as `\n`, and keeps Unicode line separators.
+pub fn visible(text: &str) -> String {
+    text.chars()
+        .flat_map(|c| {
+            let plain = !c.is_control() && !is_direction(c);
+            if plain {
+                vec![c]
+            } else {
+                c.escape_default().collect()
+            }
+        })
+        .collect()
+}
+
+/// Formats a value as JSON, and escapes the same characters as [`visible`].
+pub fn visible_json(value: &Value, pretty: bool) -> String {
+    let text = if pretty {
+        format!("{value:#}")
+    } else {
+        value.to_string()
+    };
+    text.chars()
+        .map(|c| match c {
+            '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(c)),
+            c if is_direction(c) => format!("\\u{:04x}", u32::from(c)),
+            c => c.to_string(),
+        })
+        .collect()
+}
+
+/// Characters that change the direction in which text is shown.
+fn is_direction(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]
