@@ -4,10 +4,14 @@ use std::io::{BufRead as _, IsTerminal as _};
 
 use base::error::{Kind, ShownError};
 use cli::output::Printer;
-use containers::recreate::Stop;
+use containers::recreate::Cancellation;
 
 /// Asks on the terminal; anything but yes is no, and so is Ctrl-C. Without a terminal it refuses.
-pub async fn confirm(question: &str, printer: Printer, stop: &Stop) -> Result<(), ShownError> {
+pub async fn confirm(
+    question: &str,
+    printer: Printer,
+    stop: &Cancellation,
+) -> Result<(), ShownError> {
     if !std::io::stdin().is_terminal() {
         return Err(ShownError::refused(
             "this changes containers, and there is no terminal to ask for confirmation",
@@ -25,7 +29,7 @@ pub async fn confirm(question: &str, printer: Printer, stop: &Stop) -> Result<()
     });
     let answer = tokio::select! {
         biased;
-        () = stop.wanted() => {
+        () = stop.cancelled() => {
             printer.prompt("\n");
             return Err(ShownError::new(Kind::Interrupted, "stopped: nothing was changed"));
         }

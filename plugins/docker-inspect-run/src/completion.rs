@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
-use cli::completion::{attach, within};
+use cli::completion::{attach, run_with_timeout};
 use docker_client::{Engine, Environment, ListFilter, context_names};
 
 use crate::args::{Cli, EngineArgs};
@@ -13,7 +13,7 @@ use crate::name_cache::{NameCache, Named};
 
 /// The answer to a TAB, in the protocol of docker's and kubectl's completion.
 pub fn complete(words: &[OsString]) -> String {
-    cli::completion::answer(command(words), words)
+    cli::completion::complete(command(words), words)
 }
 
 /// The command tree with what its values can be.
@@ -40,7 +40,7 @@ fn containers(words: &[OsString]) -> Vec<CompletionCandidate> {
         return Vec::new();
     };
     let cache = NameCache::of(engine.host());
-    let names = match (within(list(&engine)), cache) {
+    let names = match (run_with_timeout(list(&engine)), cache) {
         (Some(names), cache) => {
             // Nobody at a prompt can do anything about a cache that cannot be written.
             let _ = cache.map(|cache| cache.save(&names));

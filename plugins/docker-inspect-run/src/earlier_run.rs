@@ -5,7 +5,7 @@
 use base::error::ShownError;
 use cli::output::Printer;
 use containers::recreate::{
-    Ending, Leftover, Stop, ending, kept_name, leftovers, recover, refuse_last_copy,
+    Cancellation, Leftover, Resolution, kept_name, leftovers, recover, refuse_last_copy, resolution,
 };
 use docker_client::Engine;
 
@@ -19,7 +19,7 @@ pub async fn put_right(
     name: &str,
     cli: &Cli,
     printer: Printer,
-    stop: &Stop,
+    stop: &Cancellation,
 ) -> Result<bool, ShownError> {
     let left = leftovers(engine, name).await?;
     let Some(first) = left.first() else {
@@ -43,12 +43,12 @@ pub async fn put_right(
                 "{run}: removing the container that it created and never started"
             ));
         }
-        Leftover::InFlight(old) => match ending(engine, old).await? {
-            Ending::Back => {
+        Leftover::InFlight(old) => match resolution(engine, old).await? {
+            Resolution::RollBack => {
                 printer.note(&format!("{run}: the old container will be restored first"));
                 question = Some("Restore it?");
             }
-            Ending::Forward => {
+            Resolution::Complete => {
                 stays = true;
                 printer.note(&format!(
                     "{run}, and the current container is left running; the old one is stopped and kept as \"{}\"",

@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use cli::system::{make_private_folder, private_file};
+use cli::system::{create_private_dir, private_file};
 
 /// Name and image of a container.
 pub type Named = (String, String);
@@ -42,7 +42,7 @@ impl NameCache {
             return Ok(());
         }
         if let Some(folder) = self.file.parent() {
-            make_private_folder(folder)?;
+            create_private_dir(folder)?;
         }
         let mut options = private_file();
         let mut file = options

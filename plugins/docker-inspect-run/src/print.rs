@@ -43,7 +43,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
         }
         let mut spec = run_spec(&request, &engine);
         spec.redacted = cli.output.redact;
-        let all_networks = engine.api.is_none() || engine.speaks(1, 44);
+        let all_networks = engine.api.is_none() || engine.supports_api(1, 44);
         let text = render(cli, &request, all_networks, &mut spec);
         losses.extend(spec.losses.into_iter().map(|loss| (name.clone(), loss)));
         texts.push(text);
@@ -85,7 +85,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
     };
     match cli.output.output {
         Format::Argv => {
-            spec.fit(!cli.output.create);
+            spec.adapt_to_verb(!cli.output.create);
             visible_json(&argv(spec, cli.output.create), false)
         }
         Format::Json => {
@@ -117,7 +117,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
                 one_line: cli.output.oneline,
                 verb,
             };
-            spec.fit(verb == Verb::Run && !spec.needs_script());
+            spec.adapt_to_verb(verb == Verb::Run && !spec.needs_script());
             shell(spec, style)
         }
     }

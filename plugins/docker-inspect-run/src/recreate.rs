@@ -7,7 +7,8 @@ use base::terminal::visible;
 use cli::output::{Printer, Steps};
 use containers::inspect::{Changes, Source, prepare};
 use containers::recreate::{
-    Plan, check_owner, chosen_ports, dependents, is_done, own_files, own_name, recreate as act,
+    Plan, assigned_ports, check_owner, dependents, files_outside_volumes, is_done, original_name,
+    recreate as act,
 };
 use docker_client::Engine;
 use serde_json::Value;
@@ -27,7 +28,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let changes = cli.change.changes()?;
     let engine = gather::engine(&cli.engine)?;
-    let name = own_name(&engine, container).await?;
+    let name = original_name(&engine, container).await?;
     let steps = Steps::new(printer);
     let stop = signals::stop_on_signal(steps.clone());
     // What a question is about is shown also to those who want no notes.
@@ -52,12 +53,12 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let plan = plan(&engine, cli, source.clone(), &changes, asking).await?;
     refuse_references(&engine, &source, cli, printer).await?;
     describe(&plan, asking);
-    for port in chosen_ports(&source.container) {
+    for port in assigned_ports(&source.container) {
         asking.note(&format!(
             "{port} on the host was assigned by the engine and may change"
         ));
     }
-    if plan.remove_old || plan.vanishing.is_some() {
+    if plan.remove_old || plan.auto_removed.is_some() {
         warn_of_own_files(&engine, &source.container, &plan, cli, printer).await?;
     }
     if !cli.act.yes {
@@ -157,7 +158,7 @@ async fn warn_of_own_files(
     printer: Printer,
 ) -> Result<(), ShownError> {
     const SHOWN: usize = 5;
-    let files = own_files(&engine.changed_files(&plan.old_id).await?, container);
+    let files = files_outside_volumes(&engine.changed_files(&plan.old_id).await?, container);
     let shown: Vec<String> = files.iter().take(SHOWN).map(|path| visible(path)).collect();
     if files.is_empty() {
         return Ok(());
@@ -206,7 +207,7 @@ fn describe(plan: &Plan, printer: Printer) {
         };
         printer.note(&format!("{} {what}", volume.destination));
     }
-    if plan.vanishing.is_some() {
+    if plan.auto_removed.is_some() {
         printer.note(
             "the container was created with --rm and is removed when it stops; a rollback would re-create it from its saved settings and volumes",
         );

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use base::error::ShownError;
 use clap::{CommandFactory as _, FromArgMatches as _};
-use cli::invocation::examples_as;
+use cli::invocation::rewrite_examples;
 use cli::output::Printer;
 
 use crate::args::{Cli, Command};
@@ -34,8 +34,8 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         Call::Run(argv) => argv,
     };
     // krew's users have no `docker-inspect-run`.
-    let in_own_words = |text: &str| text.replace(NAMES.file, &name);
-    let parsed = examples_as(Cli::command(), &in_own_words)
+    let with_invoked_names = |text: &str| text.replace(NAMES.file, &name);
+    let parsed = rewrite_examples(Cli::command(), &with_invoked_names)
         .bin_name(&name)
         .try_get_matches_from(argv)
         .and_then(|matches| Cli::from_arg_matches(&matches));
@@ -92,8 +92,8 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 /// The words of a call by the name under which kubectl asks for completion.
 fn helper_call(argv: &[OsString]) -> Option<Vec<OsString>> {
     let by_name = argv.get(..1)?;
-    cli::completion::asked(by_name)?;
-    cli::completion::asked(argv)
+    cli::completion::requested_words(by_name)?;
+    cli::completion::requested_words(argv)
 }
 
 fn answer(words: &[OsString]) -> ExitCode {

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cli::output::Steps;
-use containers::recreate::Stop;
+use containers::recreate::Cancellation;
 
 #[cfg(unix)]
 use crate::plugin_socket;
 
 /// A wish to stop. Ctrl-C, a SIGTERM, a lost terminal and a docker that runs this as its plugin and
 /// ends set it. Further ones change nothing: what is being put back must be put back.
-pub fn stop_on_signal(steps: Steps) -> Stop {
-    let (sender, stop) = Stop::new();
+pub fn stop_on_signal(steps: Steps) -> Cancellation {
+    let (sender, stop) = Cancellation::new();
     tokio::spawn(async move {
         let mut signals = Signals::new();
         let mut first = true;

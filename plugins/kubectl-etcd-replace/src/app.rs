@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{Names, PLUGINS, examples_in_own_words};
+use cli::invocation::{Names, PLUGINS, examples_with_invoked_names};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
@@ -57,13 +57,13 @@ pub fn command() -> Command {
 /// Runs the program; returns its exit code.
 pub fn run() -> u8 {
     let argv: Vec<OsString> = std::env::args_os().collect();
-    if let Some(words) = cli::completion::asked(&argv) {
-        let text = cli::completion::answer(completion::command(App::command(), &words), &words);
+    if let Some(words) = cli::completion::requested_words(&argv) {
+        let text = cli::completion::complete(completion::command(App::command(), &words), &words);
         Printer::new(true, true).exact(&text);
         return exit::DONE;
     }
     let name = NAMES.remember(argv.first().map(OsString::as_os_str));
-    let parsed = examples_in_own_words(App::command())
+    let parsed = examples_with_invoked_names(App::command())
         .bin_name(name)
         .try_get_matches()
         .and_then(|matches| App::from_arg_matches(&matches));

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use clap::Command;
 use clap_complete::ArgValueCandidates;
-use cli::completion::{attach, value_of};
+use cli::completion::{attach, flag_value};
 use cluster::completion::{members, of_access};
 
 /// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
-    let kubeconfig = value_of(words, "--kubeconfig").map(PathBuf::from);
-    let context = value_of(words, "--context");
+    let kubeconfig = flag_value(words, "--kubeconfig").map(PathBuf::from);
+    let context = flag_value(words, "--context");
     attach(tree, &|id| match id {
         "name" => {
             let (kubeconfig, context) = (kubeconfig.clone(), context.clone());

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use cli::output::Printer;
-use cli::system::stopped;
+use cli::system::shutdown_signal;
 use cluster::kubernetes::helper_pod::remove_all;
 use node::remove_helper_containers;
 
@@ -22,7 +22,7 @@ pub async fn remove_helpers(printer: Printer) {
                 ));
             }
         }
-        () = stopped() => printer.warning(
+        () = shutdown_signal() => printer.warning(
             "a helper container (label io.kubectl-etcd.run) may remain until it times out"
         ),
     }
@@ -39,7 +39,7 @@ pub async fn remove_helpers(printer: Printer) {
                 printer.warning(&format!("{object} could not be removed: {error}; {left}"));
             }
         }
-        () = stopped() => printer.warning(&format!(
+        () = shutdown_signal() => printer.warning(&format!(
             "a helper pod in kube-system (app.kubernetes.io/managed-by=kubectl-etcd) may be left: {left}"
         )),
     }

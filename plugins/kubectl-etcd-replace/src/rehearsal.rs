@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use ::rehearsal::{
-    ClusterSpec, Directory, Rehearsal, RehearsalOptions, Report, leftovers, new_id,
-    remove as remove_all, remove_by_hand, stay_down,
+    ClusterSpec, Directory, Rehearsal, RehearsalOptions, Report, disable_restarts, leftovers,
+    new_id, removal_commands, remove as remove_all,
 };
 use base::error::ShownError;
 use cli::output::Printer;
-use cli::system::stopped;
+use cli::system::shutdown_signal;
 use cluster::access::args::DockerHostArg;
 use docker_client::Engine;
 use engine::run::execute;
@@ -54,7 +54,7 @@ pub async fn hold(
     let folder = Directory::make(&stage.root, &id, stage.engine.host())?;
     let held = tokio::select! {
         held = act(stage, &folder, &id, like, options) => Some(held),
-        () = stopped() => None,
+        () = shutdown_signal() => None,
     };
     let code = match &held {
         Some(Ok(Act::Played(_))) => exit::DONE,
@@ -66,7 +66,7 @@ pub async fn hold(
         folder.keep()?;
         drop(folder);
         say_kept(stage, &id);
-        if let Err(error) = stay_down(&stage.engine, &id).await {
+        if let Err(error) = disable_restarts(&stage.engine, &id).await {
             let text = format!("its members may come back when the engine starts again: {error}");
             printer.warning(&text);
         }
@@ -76,7 +76,7 @@ pub async fn hold(
         }
         tokio::select! {
             done = tear_down(stage, folder, &id) => done?,
-            () = stopped() => {
+            () = shutdown_signal() => {
                 printer.warning("the cleanup is incomplete; the next rehearsal will finish it");
             }
         }
@@ -183,7 +183,7 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
             "the rehearsal {id} on {} was not started by you on this machine, and is left alone",
             engine.host()
         ));
-        for command in remove_by_hand(engine, &id) {
+        for command in removal_commands(engine, &id) {
             printer.note(&format!("  if nobody uses it: `{command}`"));
         }
     }

@@ -68,31 +68,31 @@ fn is_same(found: &Path, called: &Path) -> bool {
 
 /// Replaces the plugins' commands with their binary names if this process was run directly, because
 /// the machine may have no kubectl.
-pub fn in_own_words(text: &str) -> Cow<'_, str> {
+pub fn with_invoked_names(text: &str) -> Cow<'_, str> {
     if DIRECT.get() == Some(&true) {
-        by_file(text)
+        with_binary_names(text)
     } else {
         Cow::Borrowed(text)
     }
 }
 
-/// Applies [`in_own_words`] to the examples in every command's help.
-pub fn examples_in_own_words(command: Command) -> Command {
-    examples_as(command, &|text| in_own_words(text).into_owned())
+/// Applies [`with_invoked_names`] to the examples in every command's help.
+pub fn examples_with_invoked_names(command: Command) -> Command {
+    rewrite_examples(command, &|text| with_invoked_names(text).into_owned())
 }
 
 /// Rewrites the examples in every command's help.
-pub fn examples_as(command: Command, tell: &dyn Fn(&str) -> String) -> Command {
+pub fn rewrite_examples(command: Command, rewrite: &dyn Fn(&str) -> String) -> Command {
     let examples = command.get_after_help().map(ToString::to_string);
     let command = match examples {
-        Some(text) => command.after_help(tell(&text)),
+        Some(text) => command.after_help(rewrite(&text)),
         None => command,
     };
-    command.mut_subcommands(|subcommand| examples_as(subcommand, tell))
+    command.mut_subcommands(|subcommand| rewrite_examples(subcommand, rewrite))
 }
 
 /// Replaces each plugin's kubectl command with its binary name.
-pub fn by_file(text: &str) -> Cow<'_, str> {
+pub fn with_binary_names(text: &str) -> Cow<'_, str> {
     PLUGINS.iter().fold(Cow::Borrowed(text), |text, names| {
         if text.contains(names.plugin) {
             Cow::Owned(text.replace(names.plugin, names.file))
@@ -129,9 +129,12 @@ mod tests {
     #[test]
     fn called_directly_both_plugins_go_by_their_files() {
         assert_eq!(
-            by_file("`kubectl etcd-replace node n2`, then `kubectl etcd-health`"),
+            with_binary_names("`kubectl etcd-replace node n2`, then `kubectl etcd-health`"),
             "`kubectl-etcd_replace node n2`, then `kubectl-etcd_health`"
         );
-        assert!(matches!(by_file("nothing"), Cow::Borrowed("nothing")));
+        assert!(matches!(
+            with_binary_names("nothing"),
+            Cow::Borrowed("nothing")
+        ));
     }
 }

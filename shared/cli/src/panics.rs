@@ -20,13 +20,13 @@ pub fn report_panics() {
             // Clear any progress line.
             printer.prompt("\r\x1b[2K");
         }
-        printer.error(&fault(info.location()));
+        printer.error(&internal_error(info.location()));
         std::process::exit(EXIT_CODE);
     }));
 }
 
 /// Reports only the location, because a panic message could contain a password.
-fn fault(location: Option<&Location<'_>>) -> ShownError {
+fn internal_error(location: Option<&Location<'_>>) -> ShownError {
     let place = location.map_or_else(
         || "unknown location".to_owned(),
         |at| format!("{}:{}", source(at.file()), at.line()),

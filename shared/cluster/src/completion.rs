@@ -12,7 +12,7 @@ use crate::kubernetes::{Selection, context_names};
 /// The candidates of the flags that say how etcd is reached, by the flags' ids; the words before
 /// the cursor tell which kubeconfig is meant.
 pub fn of_access(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
-    let kubeconfig = cli::completion::value_of(words, "--kubeconfig").map(PathBuf::from);
+    let kubeconfig = cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from);
     Some(match id {
         "context" => ArgValueCandidates::new(move || contexts(kubeconfig.clone())),
         "endpoints" => ArgValueCandidates::new(endpoints),
@@ -105,7 +105,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
         }
     }
     names.remove("");
-    let live = cli::completion::within(crate::kubernetes::etcd_node_names(&selection));
+    let live = cli::completion::run_with_timeout(crate::kubernetes::etcd_node_names(&selection));
     for (node, address) in live.unwrap_or_default() {
         names
             .entry(node)

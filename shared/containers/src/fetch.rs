@@ -79,7 +79,7 @@ async fn sources_of(
         facts.podman |= reply
             .server
             .is_some_and(|server| server.starts_with("Libpod"));
-        let container = needed(reply.json, &OF_CONTAINERS);
+        let container = retain_keys(reply.json, &CONTAINER_FIELDS);
         let image = images.get(text(&container, "Image")).cloned().flatten();
         let image_now = match (&image, container.pointer("/Config/Image")) {
             (Some(image), Some(Value::String(word))) if !names_image(word, image) => {
@@ -111,7 +111,7 @@ async fn images_of(
     ids.dedup();
     stream::iter(ids)
         .map(async |id| match engine.inspect_image(id).await {
-            Ok(image) => Ok((id.to_owned(), Some(needed(image, &OF_IMAGES)))),
+            Ok(image) => Ok((id.to_owned(), Some(retain_keys(image, &IMAGE_FIELDS)))),
             Err(EngineError::NotFound { .. }) => Ok((id.to_owned(), None)),
             Err(error) => Err(error),
         })
@@ -171,8 +171,8 @@ fn is_id(mode: &str) -> bool {
 
 /// The fields needed to build a command. Dropping the others halves the memory used by each of
 /// possibly hundreds of containers.
-const OF_IMAGES: [&str; 4] = ["Id", "RepoTags", "RepoDigests", "Config"];
-const OF_CONTAINERS: [&str; 9] = [
+const IMAGE_FIELDS: [&str; 4] = ["Id", "RepoTags", "RepoDigests", "Config"];
+const CONTAINER_FIELDS: [&str; 9] = [
     "Id",
     "Name",
     "Image",
@@ -184,7 +184,7 @@ const OF_CONTAINERS: [&str; 9] = [
     "State",
 ];
 
-fn needed(mut object: Value, keys: &[&str]) -> Value {
+fn retain_keys(mut object: Value, keys: &[&str]) -> Value {
     if let Some(map) = object.as_object_mut() {
         map.retain(|key, _| keys.contains(&key.as_str()));
     }

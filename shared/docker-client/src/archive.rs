@@ -51,7 +51,7 @@ impl Engine {
             }
             other => other?,
         };
-        let bad = |why: &str| EngineError::BadAnswer {
+        let bad = |why: &str| EngineError::InvalidResponse {
             what: format!("{} {url}", Method::HEAD),
             why: why.to_owned(),
         };
@@ -83,7 +83,7 @@ impl Engine {
         container: &str,
         path: &str,
     ) -> Result<impl Stream<Item = Result<Bytes, EngineError>> + use<>, EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let options = DownloadFromContainerOptionsBuilder::default()
             .path(path)
             .build();
@@ -91,7 +91,7 @@ impl Engine {
         let container = segment(container);
         Ok(docker
             .download_from_container(&container, Some(options))
-            .map(move |part| part.map_err(|error| engine.fault_of("archive", error))))
+            .map(move |part| part.map_err(|error| engine.bollard_error("archive", error))))
     }
 
     /// Reads a file or directory tree from a running or stopped container into memory. Fails if the
@@ -115,12 +115,12 @@ impl Engine {
                 }
                 tar.extend_from_slice(&part);
             }
-            tar_entries::read(&tar).map_err(|error| EngineError::BadAnswer {
+            tar_entries::read(&tar).map_err(|error| EngineError::InvalidResponse {
                 what: format!("the archive of \"{path}\""),
                 why: error.to_string(),
             })
         };
-        self.within("archive", self.deadline, work).await
+        self.with_timeout("archive", self.deadline, work).await
     }
 
     /// Streams a tar archive into the directory `path`. `deadline` covers the whole upload.
@@ -131,7 +131,7 @@ impl Engine {
         tar: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
         deadline: std::time::Duration,
     ) -> Result<(), EngineError> {
-        let docker = self.typed(deadline).await?;
+        let docker = self.bollard(deadline).await?;
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
@@ -142,7 +142,7 @@ impl Engine {
                 bollard::body_try_stream(tar),
             )
             .await;
-        done.map_err(|error| self.fault_of("archive", error))
+        done.map_err(|error| self.bollard_error("archive", error))
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.
@@ -152,7 +152,7 @@ impl Engine {
         path: &str,
         tar: Bytes,
     ) -> Result<(), EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
@@ -160,6 +160,6 @@ impl Engine {
         let done = docker
             .upload_to_container(&segment(container), Some(options), body)
             .await;
-        done.map_err(|error| self.fault_of("archive", error))
+        done.map_err(|error| self.bollard_error("archive", error))
     }
 }

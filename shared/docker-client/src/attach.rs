@@ -16,7 +16,7 @@ impl Engine {
         &self,
         container: &str,
     ) -> Result<(DuplexStream, Pin<Box<dyn AsyncWrite + Send>>), EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let options = AttachContainerOptionsBuilder::default()
             .stream(true)
             .stdin(true)
@@ -26,9 +26,9 @@ impl Engine {
         let attached = docker
             .attach_container(&segment(container), Some(options))
             .await
-            .map_err(|error| self.fault_of("attach", error))?;
-        let (output, far_end) = tokio::io::duplex(256 << 10);
-        let (mut dropped, mut writer) = tokio::io::split(far_end);
+            .map_err(|error| self.bollard_error("attach", error))?;
+        let (output, remote) = tokio::io::duplex(256 << 10);
+        let (mut dropped, mut writer) = tokio::io::split(remote);
         let mut parts = attached.output;
         tokio::spawn(async move {
             let forward = async {

@@ -37,7 +37,7 @@ impl Engine {
         );
         match self.get_json(&path).await? {
             Value::Array(list) => Ok(list),
-            _ => Err(EngineError::BadAnswer {
+            _ => Err(EngineError::InvalidResponse {
                 what: path,
                 why: "it is not a list".to_owned(),
             }),
@@ -108,7 +108,7 @@ impl Engine {
     async fn object(&self, path: &str) -> Result<Value, EngineError> {
         match self.get_json(path).await? {
             value @ Value::Object(_) => Ok(value),
-            _ => Err(EngineError::BadAnswer {
+            _ => Err(EngineError::InvalidResponse {
                 what: path.to_owned(),
                 why: "it is not a JSON object".to_owned(),
             }),

@@ -32,12 +32,12 @@ pub fn load_context(config_dir: &Path, name: &str) -> Result<Context, EngineErro
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Err(EngineError::NoContext {
                 name: name.to_owned(),
-                folder: config_dir.display().to_string(),
+                directory: config_dir.display().to_string(),
             });
         }
-        Err(error) => return Err(unusable(&meta, &error.to_string())),
+        Err(error) => return Err(config_error(&meta, &error.to_string())),
     };
-    let (host, skip_verify) = parse_meta(&text).map_err(|why| unusable(&meta, &why))?;
+    let (host, skip_verify) = parse_meta(&text).map_err(|why| config_error(&meta, &why))?;
     let tls_dir = config_dir.join("contexts/tls").join(&id).join("docker");
     let tls = load_tls(&tls_dir, skip_verify)?;
     Ok(Context {
@@ -47,7 +47,7 @@ pub fn load_context(config_dir: &Path, name: &str) -> Result<Context, EngineErro
     })
 }
 
-fn unusable(path: &Path, why: &str) -> EngineError {
+fn config_error(path: &Path, why: &str) -> EngineError {
     EngineError::ConfigFile {
         path: path.display().to_string(),
         why: why.to_owned(),
@@ -77,9 +77,9 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
 }
 
 /// Docker uses TLS only if the context has a TLS file or skips verification.
-fn load_tls(folder: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
+fn load_tls(directory: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
     let load = |role: &'static str, name: &str| -> Result<Option<Pem>, EngineError> {
-        let path: PathBuf = folder.join(name);
+        let path: PathBuf = directory.join(name);
         if path.exists() {
             Ok(Some(Pem::load(role, &path)?))
         } else {
@@ -109,10 +109,10 @@ mod tests {
         let home = tempfile::tempdir()?;
         // printf %s node-1 | sha256sum
         let id = "35971be6e9bb024a895582fe0e42e04848a86da550aaef0fccbfba86f99f617d";
-        let folder = home.path().join("contexts/meta").join(id);
-        std::fs::create_dir_all(&folder)?;
+        let directory = home.path().join("contexts/meta").join(id);
+        std::fs::create_dir_all(&directory)?;
         std::fs::write(
-            folder.join("meta.json"),
+            directory.join("meta.json"),
             r#"{"Name":"node-1","Metadata":{},"Endpoints":{"docker":{"Host":"ssh://root@node-1","SkipTLSVerify":false}}}"#,
         )?;
         let context = load_context(home.path(), "node-1")?;
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(context.tls, None);
         let missing = load_context(home.path(), "node-2");
         assert!(matches!(missing, Err(EngineError::NoContext { name, .. }) if name == "node-2"));
-        std::fs::write(folder.join("meta.json"), "{")?;
+        std::fs::write(directory.join("meta.json"), "{")?;
         assert!(matches!(
             load_context(home.path(), "node-1"),
             Err(EngineError::ConfigFile { .. })

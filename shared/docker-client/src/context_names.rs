@@ -8,12 +8,13 @@ use super::Environment;
 /// Lists Docker's contexts, including `default`. Ignores errors, because it serves shell
 /// completion.
 pub fn context_names(environment: &Environment) -> Vec<String> {
-    let folder = environment
+    let directory = environment
         .docker_config
         .clone()
         .or_else(|| environment.home.as_ref().map(|home| home.join(".docker")));
     let mut names = BTreeSet::from(["default".to_owned()]);
-    let entries = folder.and_then(|folder| fs::read_dir(folder.join("contexts/meta")).ok());
+    let entries =
+        directory.and_then(|directory| fs::read_dir(directory.join("contexts/meta")).ok());
     for entry in entries.into_iter().flatten().flatten() {
         let text = fs::read_to_string(entry.path().join("meta.json"));
         names.extend(text.ok().and_then(|text| name_in(&text)));
@@ -33,10 +34,10 @@ mod tests {
     #[test]
     fn stored_contexts_are_named_and_damaged_ones_passed_over() {
         let home = tempfile::tempdir().unwrap();
-        for (folder, meta) in [("a", r#"{"Name":"node-1"}"#), ("b", "{"), ("c", "{}")] {
-            let folder = home.path().join("contexts/meta").join(folder);
-            fs::create_dir_all(&folder).unwrap();
-            fs::write(folder.join("meta.json"), meta).unwrap();
+        for (directory, meta) in [("a", r#"{"Name":"node-1"}"#), ("b", "{"), ("c", "{}")] {
+            let directory = home.path().join("contexts/meta").join(directory);
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory.join("meta.json"), meta).unwrap();
         }
         let environment = Environment {
             docker_config: Some(home.path().to_owned()),

@@ -16,7 +16,7 @@ use super::{Endpoint, EngineError};
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The default connection timeout, which is the one that the docker CLI uses for ssh.
-const CONNECTING: Duration = Duration::from_secs(30);
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client of one Docker engine. It connects on the first call, and clones share connections.
 #[derive(Clone)]
@@ -42,12 +42,12 @@ pub struct Reply {
 impl Engine {
     /// Creates a client. Fails only if the address or its certificates are invalid.
     pub fn new(endpoint: &Endpoint) -> Result<Self, EngineError> {
-        Self::connecting_within(endpoint, CONNECTING)
+        Self::with_connect_timeout(endpoint, DEFAULT_CONNECT_TIMEOUT)
     }
 
     /// Creates a client with a custom connection timeout. That timeout includes an ssh login, and
     /// is separate from the timeout of each call.
-    pub fn connecting_within(endpoint: &Endpoint, limit: Duration) -> Result<Self, EngineError> {
+    pub fn with_connect_timeout(endpoint: &Endpoint, limit: Duration) -> Result<Self, EngineError> {
         let http = Http::new(endpoint, limit)?;
         Ok(Self {
             http,
@@ -61,7 +61,11 @@ impl Engine {
     where
         F: Future<Output = std::io::Result<Box<dyn TunnelStream>>> + Send + 'static,
     {
-        let connector = Connector::through(name, Box::new(move || Box::pin(open())), CONNECTING);
+        let connector = Connector::through(
+            name,
+            Box::new(move || Box::pin(open())),
+            DEFAULT_CONNECT_TIMEOUT,
+        );
         Self {
             http: Http::over(connector),
             deadline: DEFAULT_DEADLINE,

@@ -16,8 +16,8 @@ pub enum EngineError {
         first: &'static str,
         second: &'static str,
     },
-    #[error("there is no docker context \"{name}\" in \"{folder}\"")]
-    NoContext { name: String, folder: String },
+    #[error("there is no docker context \"{name}\" in \"{directory}\"")]
+    NoContext { name: String, directory: String },
     #[error("cannot use the docker configuration file \"{path}\": {why}")]
     ConfigFile { path: String, why: String },
     #[error(transparent)]
@@ -61,7 +61,7 @@ pub enum EngineError {
         message: String,
     },
     #[error("cannot parse the docker engine's response to {what}: {why}")]
-    BadAnswer { what: String, why: String },
+    InvalidResponse { what: String, why: String },
     #[error("{what} is larger than {limit_bytes} bytes")]
     TooLarge { what: String, limit_bytes: u64 },
 }
@@ -96,13 +96,13 @@ impl Explain for EngineError {
             Self::Ssh { host, stderr } if stderr.contains("Host key verification") => {
                 return Some(format!(
                     "connect once manually to accept the host key: `ssh {}`",
-                    login(host)
+                    ssh_destination(host)
                 ));
             }
             Self::Ssh { host, .. } => {
                 return Some(format!(
                     "`ssh {} docker version` must work without a password prompt (keys or an agent)",
-                    login(host)
+                    ssh_destination(host)
                 ));
             }
             Self::TlsHandshake { .. } => {
@@ -121,7 +121,7 @@ impl Explain for EngineError {
 }
 
 /// Strips the socket path from an address, so that ssh accepts it.
-fn login(host: &str) -> &str {
+fn ssh_destination(host: &str) -> &str {
     let begin = host.find("://").map_or(0, |at| at + 3);
     let end = host
         .get(begin..)

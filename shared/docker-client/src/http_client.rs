@@ -11,7 +11,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use serde_json::Value;
 
-use super::connect::{Connector, Fault};
+use super::connect::{Connector, TransportError};
 use super::{ApiVersion, Endpoint, EngineError, Reply};
 
 /// Far above any real response: 500 containers with long environments take a few MB.
@@ -39,8 +39,8 @@ mod bollard_body {
 }
 
 impl Http {
-    pub(super) fn new(endpoint: &Endpoint, connecting: Duration) -> Result<Self, EngineError> {
-        Connector::new(endpoint, connecting).map(Self::over)
+    pub(super) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
+        Connector::new(endpoint, connect_timeout).map(Self::over)
     }
 
     pub(super) fn over(connector: Connector) -> Self {
@@ -55,8 +55,8 @@ impl Http {
         self.connector.name()
     }
 
-    pub(super) fn connecting(&self) -> Duration {
-        self.connector.allowed()
+    pub(super) fn connect_timeout(&self) -> Duration {
+        self.connector.connect_timeout()
     }
 
     /// Sends a request and returns the response with its body unread.
@@ -67,7 +67,7 @@ impl Http {
         self.client
             .request(request)
             .await
-            .map_err(|error| self.translate(&error))
+            .map_err(|error| self.transport_error(&error))
     }
 
     /// Reads the API version from `/_ping`, the engine's cheapest call.
@@ -107,11 +107,11 @@ impl Http {
                 status => Err(self.status_error(status, &what, &bytes)),
             }
         };
-        self.bounded(&what, deadline, work).await
+        self.with_timeout(&what, deadline, work).await
     }
 
     /// Runs `work` with a timeout that excludes the time spent connecting.
-    pub(super) async fn bounded<T>(
+    pub(super) async fn with_timeout<T>(
         &self,
         what: &str,
         deadline: Duration,
@@ -120,7 +120,7 @@ impl Http {
         tokio::select! {
             biased;
             result = work => result,
-            () = self.connector.spent(deadline) => Err(EngineError::TimedOut {
+            () = self.connector.sleep_excluding_connects(deadline) => Err(EngineError::TimedOut {
                 host: self.name().to_owned(),
                 what: what.to_owned(),
                 seconds: deadline.as_secs(),
@@ -153,12 +153,12 @@ impl Http {
             } else {
                 serde_json::from_slice(&bytes).map_err(|error| {
                     if api_version.is_some() {
-                        EngineError::BadAnswer {
+                        EngineError::InvalidResponse {
                             what: what.clone(),
                             why: error.to_string(),
                         }
                     } else {
-                        self.no_engine("the response is not JSON")
+                        self.not_an_engine("the response is not JSON")
                     }
                 })?
             };
@@ -169,7 +169,7 @@ impl Http {
                 json,
             })
         };
-        self.bounded(&what, deadline, work).await
+        self.with_timeout(&what, deadline, work).await
     }
 
     fn request(
@@ -190,7 +190,7 @@ impl Http {
         }
         request
             .body(bollard::body_full(bytes))
-            .map_err(|error| EngineError::BadAnswer {
+            .map_err(|error| EngineError::InvalidResponse {
                 what: path.to_owned(),
                 why: error.to_string(),
             })
@@ -206,11 +206,11 @@ impl Http {
                     limit_bytes: JSON_LIMIT_BYTES,
                 })
             }
-            Err(error) => Err(self.translate(&*error)),
+            Err(error) => Err(self.transport_error(&*error)),
         }
     }
 
-    fn no_engine(&self, why: &str) -> EngineError {
+    fn not_an_engine(&self, why: &str) -> EngineError {
         EngineError::NotAnEngine {
             host: self.name().to_owned(),
             why: why.to_owned(),
@@ -228,31 +228,31 @@ impl Http {
         let Some(message) = message else {
             let text = String::from_utf8_lossy(body);
             if text.contains("HTTP request to an HTTPS server") {
-                return self.no_engine("it requires TLS");
+                return self.not_an_engine("it requires TLS");
             }
-            return self.no_engine(&format!("HTTP status {status} without a docker message"));
+            return self.not_an_engine(&format!("HTTP status {status} without a docker message"));
         };
-        typed_status(status, what, message)
+        error_for_status(status, what, message)
     }
 
     /// Extracts the [`EngineError`] from hyper's chain of errors, or else classifies the chain.
-    pub(super) fn translate(&self, error: &(dyn std::error::Error + 'static)) -> EngineError {
+    pub(super) fn transport_error(&self, error: &(dyn std::error::Error + 'static)) -> EngineError {
         let mut last = error.to_string();
         let mut current = Some(error);
         while let Some(inner) = current {
-            if let Some(Fault(typed)) = inner.downcast_ref::<Fault>() {
+            if let Some(TransportError(typed)) = inner.downcast_ref::<TransportError>() {
                 return typed.clone();
             }
             if let Some(io) = inner.downcast_ref::<std::io::Error>()
-                && let Some(Fault(typed)) = io
+                && let Some(TransportError(typed)) = io
                     .get_ref()
-                    .and_then(|inside| inside.downcast_ref::<Fault>())
+                    .and_then(|inside| inside.downcast_ref::<TransportError>())
             {
                 return typed.clone();
             }
             if let Some(http) = inner.downcast_ref::<hyper::Error>() {
                 if http.is_parse() {
-                    return self.no_engine("the response is not HTTP");
+                    return self.not_an_engine("the response is not HTTP");
                 }
                 if http.is_incomplete_message() {
                     return EngineError::Connection {
@@ -271,7 +271,7 @@ impl Http {
     }
 }
 
-pub(super) fn typed_status(status: u16, what: &str, message: String) -> EngineError {
+pub(super) fn error_for_status(status: u16, what: &str, message: String) -> EngineError {
     match status {
         404 => EngineError::NotFound { message },
         // Podman returns this for a container that is removed during the call.

@@ -8,7 +8,7 @@
 mod api_version;
 mod archive;
 mod attach;
-mod belongings;
+mod bollard_bridge;
 mod connect;
 mod containers;
 mod context;
@@ -19,10 +19,10 @@ mod host;
 mod http_client;
 mod lifecycle;
 mod log_lines;
+mod networks_volumes;
 mod pull;
 mod resolve;
 mod tar_entries;
-mod typed;
 
 pub use api_version::ApiVersion;
 pub use archive::PathStat;

@@ -53,7 +53,7 @@ impl Engine {
         );
         let reply = self.post_json(&path, request).await?;
         let Some(id) = reply.get("Id").and_then(Value::as_str) else {
-            return Err(EngineError::BadAnswer {
+            return Err(EngineError::InvalidResponse {
                 what: path,
                 why: "it has no Id".to_owned(),
             });
@@ -68,9 +68,9 @@ impl Engine {
 
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let done = docker.start_container(&segment(container), None).await;
-        done.map_err(|error| self.fault_of("start", error))
+        done.map_err(|error| self.bollard_error("start", error))
     }
 
     /// Sends a running container its stop signal, and kills it after `grace`. The default is the
@@ -82,7 +82,7 @@ impl Engine {
     ) -> Result<(), EngineError> {
         // The engine responds only after the container has stopped.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
-        let docker = self.typed(wait + self.deadline).await?;
+        let docker = self.bollard(wait + self.deadline).await?;
         let mut options = StopContainerOptionsBuilder::default();
         if let Some(grace) = grace {
             options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
@@ -90,14 +90,14 @@ impl Engine {
         let done = docker
             .stop_container(&segment(container), Some(options.build()))
             .await;
-        done.map_err(|error| self.fault_of("stop", error))
+        done.map_err(|error| self.bollard_error("stop", error))
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let options = RenameContainerOptionsBuilder::default().name(name).build();
         let done = docker.rename_container(&segment(container), options).await;
-        done.map_err(|error| self.fault_of("rename", error))
+        done.map_err(|error| self.bollard_error("rename", error))
     }
 
     /// Removes a container. `volumes` also removes its anonymous volumes, and `force` kills it
@@ -108,7 +108,7 @@ impl Engine {
         volumes: bool,
         force: bool,
     ) -> Result<(), EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let options = RemoveContainerOptionsBuilder::default()
             .v(volumes)
             .force(force)
@@ -116,7 +116,7 @@ impl Engine {
         let done = docker
             .remove_container(&segment(container), Some(options))
             .await;
-        done.map_err(|error| self.fault_of("remove", error))
+        done.map_err(|error| self.bollard_error("remove", error))
     }
 
     /// Waits until a container has stopped or, with `removed`, has been removed.
@@ -126,7 +126,7 @@ impl Engine {
         removed: bool,
         deadline: Duration,
     ) -> Result<ExitState, EngineError> {
-        let docker = self.typed(deadline).await?;
+        let docker = self.bollard(deadline).await?;
         let condition = if removed { "removed" } else { "not-running" };
         let options = WaitContainerOptionsBuilder::default()
             .condition(condition)
@@ -149,14 +149,14 @@ impl Engine {
                 Some(Err(bollard::errors::Error::DockerContainerWaitError { error, code })) => {
                     Ok(ExitState { code, error })
                 }
-                Some(Err(error)) => Err(self.fault_of("wait", error)),
-                None => Err(EngineError::BadAnswer {
+                Some(Err(error)) => Err(self.bollard_error("wait", error)),
+                None => Err(EngineError::InvalidResponse {
                     what: "wait".to_owned(),
                     why: "it is empty".to_owned(),
                 }),
             }
         };
-        self.within("wait", deadline, work).await
+        self.with_timeout("wait", deadline, work).await
     }
 
     /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.

@@ -36,7 +36,7 @@ impl Engine {
         lines: u32,
         since: Option<Timestamp>,
     ) -> Result<Vec<LogLine>, EngineError> {
-        let docker = self.typed(self.deadline).await?;
+        let docker = self.bollard(self.deadline).await?;
         let mut options = LogsOptionsBuilder::default()
             .stdout(true)
             .stderr(true)
@@ -47,15 +47,16 @@ impl Engine {
         }
         let container = super::engine::segment(container);
         let work = async {
-            let mut assembler = Assembler::default();
+            let mut assembler = LineAssembler::default();
             let mut parts = docker.logs(&container, Some(options.build()));
             while let Some(part) = parts.next().await {
-                let (stream, bytes) = match part.map_err(|error| self.fault_of("logs", error))? {
-                    LogOutput::StdErr { message } => (LogStream::Stderr, message),
-                    LogOutput::StdOut { message }
-                    | LogOutput::StdIn { message }
-                    | LogOutput::Console { message } => (LogStream::Stdout, message),
-                };
+                let (stream, bytes) =
+                    match part.map_err(|error| self.bollard_error("logs", error))? {
+                        LogOutput::StdErr { message } => (LogStream::Stderr, message),
+                        LogOutput::StdOut { message }
+                        | LogOutput::StdIn { message }
+                        | LogOutput::Console { message } => (LogStream::Stdout, message),
+                    };
                 assembler.add(stream, &bytes);
                 if assembler.bytes > LIMIT_BYTES {
                     return Err(EngineError::TooLarge {
@@ -66,20 +67,20 @@ impl Engine {
             }
             Ok(assembler.finish())
         };
-        self.within("logs", self.deadline, work).await
+        self.with_timeout("logs", self.deadline, work).await
     }
 }
 
 /// Joins lines over 16 KiB, which the engine splits into parts with a timestamp each.
 #[derive(Default)]
-struct Assembler {
+struct LineAssembler {
     lines: Vec<LogLine>,
     /// The indexes in `lines` of the unfinished lines of stdout and stderr.
     open: [Option<usize>; 2],
     bytes: usize,
 }
 
-impl Assembler {
+impl LineAssembler {
     fn add(&mut self, stream: LogStream, part: &[u8]) {
         self.bytes += part.len();
         let text = String::from_utf8_lossy(part);
@@ -137,7 +138,7 @@ mod tests {
 
     #[test]
     fn lines_are_put_together_per_stream() {
-        let mut assembler = Assembler::default();
+        let mut assembler = LineAssembler::default();
         assembler.add(LogStream::Stdout, b"2026-11-22T10:00:00.000000001Z begin ");
         assembler.add(LogStream::Stderr, b"2026-11-22T10:00:01Z other\r\n");
         assembler.add(LogStream::Stdout, b"2026-11-22T10:00:02Z end\n");

@@ -13,17 +13,17 @@ const DEADLINE: Duration = Duration::from_secs(1800);
 impl Engine {
     /// Pulls an image without credentials, as `docker pull` does for a public registry.
     pub async fn pull_image(&self, image: &str) -> Result<(), EngineError> {
-        let docker = self.typed(DEADLINE).await?;
+        let docker = self.bollard(DEADLINE).await?;
         let options = CreateImageOptionsBuilder::default()
             .from_image(image)
             .build();
         let work = async {
             let mut parts = docker.create_image(Some(options), None, None);
             while let Some(part) = parts.next().await {
-                part.map_err(|error| self.fault_of("pull", error))?;
+                part.map_err(|error| self.bollard_error("pull", error))?;
             }
             Ok(())
         };
-        self.within("pull", DEADLINE, work).await
+        self.with_timeout("pull", DEADLINE, work).await
     }
 }

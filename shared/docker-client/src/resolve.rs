@@ -107,8 +107,8 @@ pub fn resolve(
     };
     match context.filter(|name| name != "default") {
         Some(name) => {
-            let folder = config_dir.unwrap_or_else(|| PathBuf::from(".docker"));
-            let Context { name, host, tls } = load_context(&folder, &name)?;
+            let directory = config_dir.unwrap_or_else(|| PathBuf::from(".docker"));
+            let Context { name, host, tls } = load_context(&directory, &name)?;
             Ok(Resolved {
                 endpoint: Endpoint { host, tls },
                 context: name,
@@ -136,7 +136,7 @@ pub fn resolve(
 /// Reads `currentContext` from `config.json`, if the file exists.
 fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
     let path = config_dir.join("config.json");
-    let unusable = |why: String| EngineError::ConfigFile {
+    let config_error = |why: String| EngineError::ConfigFile {
         path: path.display().to_string(),
         why,
     };
@@ -148,7 +148,7 @@ fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
         return Ok(None);
     }
     let value: serde_json::Value =
-        serde_json::from_str(&text).map_err(|error| unusable(error.to_string()))?;
+        serde_json::from_str(&text).map_err(|error| config_error(error.to_string()))?;
     let name = value
         .get("currentContext")
         .and_then(|name| name.as_str())
@@ -170,12 +170,12 @@ fn tls_of_options(
         return Ok(None);
     }
     let insecure = !verify && (options.tls || environment.docker_tls) && options.tls_ca.is_none();
-    let folder = environment.docker_cert_path.as_deref().or(config_dir);
+    let directory = environment.docker_cert_path.as_deref().or(config_dir);
     let load = |role: &'static str, named: &Option<PathBuf>, name: &str| {
         let path = match named {
             Some(path) => path.clone(),
-            None => match folder
-                .map(|folder| folder.join(name))
+            None => match directory
+                .map(|directory| directory.join(name))
                 .filter(|path| path.exists())
             {
                 Some(path) => path,
@@ -209,10 +209,10 @@ mod tests {
                 .iter()
                 .map(|byte| format!("{byte:02x}"))
                 .collect();
-            let folder = home.path().join("contexts/meta").join(id);
-            std::fs::create_dir_all(&folder)?;
+            let directory = home.path().join("contexts/meta").join(id);
+            std::fs::create_dir_all(&directory)?;
             let meta = format!(r#"{{"Endpoints":{{"docker":{{"Host":"{host}"}}}}}}"#);
-            std::fs::write(folder.join("meta.json"), meta)?;
+            std::fs::write(directory.join("meta.json"), meta)?;
         }
         std::fs::write(
             home.path().join("config.json"),
@@ -254,14 +254,14 @@ mod tests {
 
     #[test]
     fn tls_is_used_only_where_asked_for() -> Result<(), Box<dyn std::error::Error>> {
-        let folder = tempfile::tempdir()?;
-        std::fs::write(folder.path().join("ca.pem"), "x")?;
+        let directory = tempfile::tempdir()?;
+        std::fs::write(directory.path().join("ca.pem"), "x")?;
         let mut options = EngineOptions {
             host: Some("tcp://h:2376".to_owned()),
             ..EngineOptions::default()
         };
         let mut environment = Environment {
-            docker_cert_path: Some(folder.path().to_owned()),
+            docker_cert_path: Some(directory.path().to_owned()),
             ..Environment::default()
         };
         assert_eq!(resolve(&options, &environment)?.endpoint.tls, None);

@@ -5,7 +5,7 @@ use std::io::{self, Cursor, Read as _};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntryKind {
     File,
-    Folder,
+    Directory,
     Symlink {
         target: String,
     },
@@ -36,7 +36,7 @@ pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
         let (mode, changed) = (header.mode()?, header.mtime()?);
         let kind = match header.entry_type() {
             tar::EntryType::Regular | tar::EntryType::Continuous => EntryKind::File,
-            tar::EntryType::Directory => EntryKind::Folder,
+            tar::EntryType::Directory => EntryKind::Directory,
             tar::EntryType::Symlink => EntryKind::Symlink {
                 target: entry
                     .link_name_bytes()

@@ -7,7 +7,7 @@ use std::time::Instant;
 use base::error::{Kind, ShownError};
 use base::human::human_time;
 use cli::output::Style;
-use cli::system::{may_prompt, stopped};
+use cli::system::{may_prompt, shutdown_signal};
 
 use crate::interrupt::read_line;
 use crate::journal::Outcome;
@@ -141,10 +141,10 @@ async fn interruptible<O: Operation, T>(
     let context = operation.context();
     let (stop, printer) = (context.stop.clone(), context.printer);
     let twice = async {
-        stopped().await;
+        shutdown_signal().await;
         stop.stop();
         printer.warning("stopping after the current change; press Ctrl-C again to stop now");
-        stopped().await;
+        shutdown_signal().await;
     };
     tokio::select! {
         result = Box::pin(work(operation)) => result,

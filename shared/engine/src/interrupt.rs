@@ -5,7 +5,7 @@
 use std::io::{self, BufRead as _};
 
 use base::error::{Kind, ShownError};
-use cli::system::stopped;
+use cli::system::shutdown_signal;
 
 /// Runs `work`, which must change nothing, until Ctrl-C. The program can then still remove its helpers.
 pub async fn unless_stopped<T>(
@@ -34,6 +34,6 @@ async fn until_stopped<T>(
 ) -> Result<T, ShownError> {
     tokio::select! {
         result = Box::pin(work) => result,
-        () = stopped() => Err(ShownError::new(Kind::Interrupted, message)),
+        () = shutdown_signal() => Err(ShownError::new(Kind::Interrupted, message)),
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use base::wrap::Room;
 use clap::ValueEnum;
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use cli::output::{Printer, Style};
 use diagnosis::model::Refusal;
 use serde::Serialize;
@@ -90,7 +90,7 @@ pub fn plan(printer: Printer, plan: &Plan) {
             );
         }
     }
-    printer.data(&in_own_words(lines.join("\n").trim_end()));
+    printer.data(&with_invoked_names(lines.join("\n").trim_end()));
 }
 
 pub fn report(

@@ -2,7 +2,7 @@
 
 use base::error::ShownError;
 use base::wrap::one_line;
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Severity, Verdict};
 use jiff::Timestamp;
@@ -118,7 +118,7 @@ impl ContextReport {
         });
         let command = self
             .verdict()
-            .map(|_| in_own_words(&self.command).into_owned());
+            .map(|_| with_invoked_names(&self.command).into_owned());
         let mut row = vec![
             one_line(&self.context),
             self.verdict()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use base::wrap::{Room, one_line};
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use diagnosis::model::{Assessment, Verdict};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -108,7 +108,7 @@ impl FleetReport {
                 let _ = writeln!(
                     out,
                     "Top finding: {id}.\nCommand: {}",
-                    in_own_words(&report.command)
+                    with_invoked_names(&report.command)
                 );
             }
         }

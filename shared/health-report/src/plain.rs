@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use diagnosis::model::Assessment;
 use diagnosis::rules::{Group, grouped};
 
@@ -78,10 +78,10 @@ fn one(out: &mut String, number: usize, count: usize, group: &Group<'_>, options
     }
     let _ = writeln!(out, "Cause: {}", finding.cause);
     if !finding.remedy.text.is_empty() {
-        let _ = writeln!(out, "Remedy: {}", in_own_words(&finding.remedy.text));
+        let _ = writeln!(out, "Remedy: {}", with_invoked_names(&finding.remedy.text));
     }
     for command in &finding.remedy.commands {
-        let _ = writeln!(out, "Command: {}", in_own_words(command));
+        let _ = writeln!(out, "Command: {}", with_invoked_names(command));
     }
     if options.is_wide() && !finding.echoes.is_empty() {
         let _ = writeln!(out, "Related findings: {}.", finding.echoes.join(", "));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use base::wrap::{Room, one_line};
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Evidence, Finding, ListSource, Severity, Verdict};
 use diagnosis::rules::grouped;
@@ -65,7 +65,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         room,
     );
     let explain = format!("  kubectl etcd-health explain {}", top.id);
-    let _ = writeln!(out, "{}", Style::Dim.paint(in_own_words(&explain)));
+    let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
 }
 
@@ -223,10 +223,19 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
     ) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
-    labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
+    labelled(
+        &mut out,
+        "fix",
+        &with_invoked_names(&finding.remedy.text),
+        room,
+    );
     for command in &finding.remedy.commands {
         // Never wrapped, so that it can be copied.
-        let _ = writeln!(out, "   $ {}", Style::Heading.paint(in_own_words(command)));
+        let _ = writeln!(
+            out,
+            "   $ {}",
+            Style::Heading.paint(with_invoked_names(command))
+        );
     }
     if options.is_wide() {
         labelled(&mut out, "related", &finding.echoes.join(", "), room);

@@ -5,11 +5,11 @@
 mod embedded;
 #[path = "../program/src/frames.rs"]
 pub mod frames;
-mod lines;
+mod output;
 mod requests;
 mod source;
 
 pub use embedded::{Architecture, binary, long_version};
-pub use lines::{Kind, NotALine, Outcome, Stat, linux_error, parse, read_content};
+pub use output::{Kind, Outcome, Stat, UnexpectedLine, linux_error, parse, read_content};
 pub use requests::arguments;
 pub use source::HelperSource;

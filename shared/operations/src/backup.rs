@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::{make_private_folder, sync_folder};
+use cli::system::{create_private_dir, sync_dir};
 use diagnosis::model::{ClusterId, Distribution};
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
@@ -82,7 +82,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         Some(file) => std::path::absolute(file),
         None => {
             let directory = context.options.snapshot_dir();
-            make_private_folder(&directory)
+            create_private_dir(&directory)
                 .map(|()| directory.join(format!("etcd-{cluster}-{}.db", run.stamp)))
         }
     };
@@ -110,7 +110,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         other => other.into_error(),
     })?;
     // The new name must survive a power failure too.
-    sync_folder(path.parent().unwrap_or(&path)).map_err(|error| {
+    sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
         ShownError::failed(format!(
             "cannot sync the directory of \"{}\"",
             path.display()

@@ -10,7 +10,7 @@ use node::CONTAINER_LABEL;
 
 /// Removal is repeated, because the engine may still complete an interrupted create call.
 const PASSES: u32 = 20;
-const PAUSE: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The numbers of removed resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl std::fmt::Display for Removed {
 }
 
 /// Disables the members' restart policies, so that an engine restart does not start them.
-pub async fn stay_down(engine: &Engine, id: &str) -> Result<(), EngineError> {
+pub async fn disable_restarts(engine: &Engine, id: &str) -> Result<(), EngineError> {
     let all = ListFilter {
         all: true,
         filters: vec![("label".to_owned(), names::label(id))],
@@ -61,7 +61,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut last = None;
     let mut empty = 0;
     for _ in 0..PASSES {
-        match pass(engine, id).await {
+        match remove_once(engine, id).await {
             Ok(Removed {
                 containers: 0,
                 networks: 0,
@@ -82,15 +82,15 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
         if empty == 2 {
             return Ok(removed);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(last.unwrap_or_else(|| EngineError::BadAnswer {
+    Err(last.unwrap_or_else(|| EngineError::InvalidResponse {
         what: names::label(id),
         why: "some resources remain after repeated attempts".to_owned(),
     }))
 }
 
-async fn pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
+async fn remove_once(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     for container in containers(engine, id).await? {
         match engine.remove_container(&container, true, true).await {
@@ -100,11 +100,21 @@ async fn pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     }
     let label = names::label(id);
     let name = |value: &Value| value["Name"].as_str().map(str::to_owned);
-    for network in engine.networks_with(&label).await?.iter().filter_map(name) {
+    for network in engine
+        .networks_with_label(&label)
+        .await?
+        .iter()
+        .filter_map(name)
+    {
         engine.remove_network(&network).await?;
         removed.networks += 1;
     }
-    for volume in engine.volumes_with(&label).await?.iter().filter_map(name) {
+    for volume in engine
+        .volumes_with_label(&label)
+        .await?
+        .iter()
+        .filter_map(name)
+    {
         engine.remove_volume(&volume).await?;
         removed.volumes += 1;
     }
@@ -118,7 +128,7 @@ async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineErro
         filters: Vec::new(),
     };
     let listed = engine.list_containers(&all).await?;
-    let ours = listed.iter().filter(|entry| is_of(entry, id));
+    let ours = listed.iter().filter(|entry| belongs_to(entry, id));
     Ok(ours
         .filter_map(|entry| entry["Id"].as_str().map(str::to_owned))
         .collect())
@@ -126,7 +136,7 @@ async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineErro
 
 /// Returns whether a listed container belongs to the rehearsal. A helper lacks the rehearsal's
 /// label, but its run id contains the member's name.
-pub fn is_of(entry: &Value, id: &str) -> bool {
+pub fn belongs_to(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)
         || labels[CONTAINER_LABEL]
@@ -135,7 +145,7 @@ pub fn is_of(entry: &Value, id: &str) -> bool {
 }
 
 /// Returns the docker commands that remove a rehearsal manually.
-pub fn remove_by_hand(engine: &Engine, id: &str) -> Vec<String> {
+pub fn removal_commands(engine: &Engine, id: &str) -> Vec<String> {
     let docker = format!("docker -H {}", engine.host());
     let filter = format!("--filter label={}", names::label(id));
     vec![
@@ -174,7 +184,7 @@ mod tests {
             ),
             (json!({ "Labels": null }), false),
         ] {
-            assert_eq!(is_of(&entry, "1125t100000p7"), want, "{entry}");
+            assert_eq!(belongs_to(&entry, "1125t100000p7"), want, "{entry}");
         }
     }
 }

@@ -15,8 +15,8 @@ use super::{names, request};
 use engine::Cluster;
 
 /// How long the members may take to form a cluster, including reading a large restored database.
-const PATIENCE: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(300);
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Returns unused ports on 127.0.0.1.
 pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
@@ -61,7 +61,7 @@ pub fn settings(
     })
 }
 
-pub(crate) async fn make_room(
+pub(crate) async fn create_network_and_volumes(
     engine: &Engine,
     id: &str,
     members: usize,
@@ -126,17 +126,17 @@ pub async fn wait_healthy(
         if healthy == members {
             return Ok(());
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             return Err(RehearsalError::NotUp {
-                seconds: PATIENCE.as_secs(),
-                why: last_words(engine, id, healthy, members).await,
+                seconds: TIMEOUT.as_secs(),
+                why: describe_failure(engine, id, healthy, members).await,
             });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn last_words(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
+async fn describe_failure(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
     let mut why = format!("{healthy} of {members} members answer");
     for number in 1..=members {
         let name = names::member(id, number);

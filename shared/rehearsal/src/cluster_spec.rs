@@ -5,7 +5,7 @@ use diagnosis::model::{EtcdConfig, Observation, Version};
 
 use engine::target;
 
-const USUAL_MEMBERS: usize = 3;
+const DEFAULT_MEMBERS: usize = 3;
 
 /// Describes the disposable cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,14 +19,14 @@ pub struct ClusterSpec {
     pub version: Option<Version>,
     /// The image that the real member runs.
     pub image: Option<String>,
-    /// The real member's values of the flags in [`LIKE`].
+    /// The real member's values of the flags in [`COPIED_FLAGS`].
     pub flags: Vec<(String, String)>,
 }
 
 impl Default for ClusterSpec {
     fn default() -> Self {
         Self {
-            members: USUAL_MEMBERS,
+            members: DEFAULT_MEMBERS,
             target: 1,
             stands_for: None,
             version: None,
@@ -38,7 +38,7 @@ impl Default for ClusterSpec {
 
 /// The flags for timing, sizes, compaction, checks and logging. Names, addresses, paths and
 /// certificates are not copied from the real cluster.
-const LIKE: &[&str] = &[
+const COPIED_FLAGS: &[&str] = &[
     "heartbeat-interval",
     "election-timeout",
     "initial-election-tick-advance",
@@ -126,13 +126,14 @@ impl ClusterSpec {
                 .filter_map(|member| member.status.value()?.version.parse().ok())
                 .max(),
             image: process.and_then(|process| process.image.clone()),
-            flags: process.map(|p| like(&p.config)).unwrap_or_default(),
+            flags: process.map(|p| copied_flags(&p.config)).unwrap_or_default(),
         })
     }
 }
 
-fn like(config: &EtcdConfig) -> Vec<(String, String)> {
-    LIKE.iter()
+fn copied_flags(config: &EtcdConfig) -> Vec<(String, String)> {
+    COPIED_FLAGS
+        .iter()
         .filter_map(|flag| Some(((*flag).to_owned(), config.get(flag)?.to_owned())))
         .collect()
 }
@@ -157,7 +158,7 @@ mod tests {
         );
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         assert_eq!(
-            like(&config),
+            copied_flags(&config),
             [
                 pair("election-timeout", "5000"),
                 pair("quota-backend-bytes", "6442450944")

@@ -21,13 +21,13 @@ const LARGEST_PAGE: u32 = 1 << 16;
 
 /// Points the second element of the "key" bucket's root at the first element's page. The database
 /// starts at `offset` in the file.
-pub(crate) fn refer_twice(path: &Path, offset: u64) -> io::Result<()> {
+pub(crate) fn duplicate_page_reference(path: &Path, offset: u64) -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
     let root = database.bucket(b"key")?;
     let (flags, count) = database.page_head(root)?;
     if flags & IS_BRANCH == 0 || count < 2 {
-        return Err(unfit(
+        return Err(cannot_corrupt(
             "its bucket \"key\" is too small to have a branch page",
         ));
     }
@@ -58,7 +58,7 @@ impl Database {
         };
         let page_size = database.u32_at(PAGE_HEADER + 8)?;
         if !page_size.is_power_of_two() || page_size > LARGEST_PAGE {
-            return Err(unfit("it does not begin with a meta page"));
+            return Err(cannot_corrupt("it does not begin with a meta page"));
         }
         database.page_size = page_size.into();
         let mut newest = None;
@@ -70,7 +70,9 @@ impl Database {
                 newest = Some((txid, database.u64_at(meta + 16)?));
             }
         }
-        database.root = newest.ok_or_else(|| unfit("it has no meta page"))?.1;
+        database.root = newest
+            .ok_or_else(|| cannot_corrupt("it has no meta page"))?
+            .1;
         Ok(database)
     }
 
@@ -78,7 +80,7 @@ impl Database {
     fn bucket(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_head(self.root)?;
         if flags & IS_LEAF == 0 {
-            return Err(unfit("its list of buckets is not a leaf page"));
+            return Err(cannot_corrupt("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
             // flags u32, pos u32, ksize u32, vsize u32
@@ -96,7 +98,9 @@ impl Database {
                 return Ok(root);
             }
         }
-        Err(unfit("it has no bucket \"key\" with pages of its own"))
+        Err(cannot_corrupt(
+            "it has no bucket \"key\" with pages of its own",
+        ))
     }
 
     fn page_at(&self, page: u64) -> u64 {
@@ -131,7 +135,7 @@ impl Database {
     }
 }
 
-fn unfit(why: &str) -> io::Error {
+fn cannot_corrupt(why: &str) -> io::Error {
     io::Error::other(format!("the database cannot be broken this way: {why}"))
 }
 
@@ -141,11 +145,11 @@ mod tests {
 
     #[test]
     fn what_is_no_database_is_left_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
         for content in [Vec::new(), vec![0; 9000], vec![0xFF; 9000]] {
             std::fs::write(&path, &content).unwrap();
-            assert!(refer_twice(&path, 0).is_err());
+            assert!(duplicate_page_reference(&path, 0).is_err());
             assert_eq!(std::fs::read(&path).unwrap(), content);
         }
     }

@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cli::system::{make_private_folder, private_file};
+use cli::system::{create_private_dir, private_file};
 
 use super::error::RehearsalError;
 use engine::journal::{JournalError, runs_directory};
@@ -32,8 +32,8 @@ pub struct Directory {
 
 /// The state of a rehearsal, according to its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mark {
-    GoesOn,
+pub enum Status {
+    Running,
     /// The user chose to keep the cluster.
     Kept,
     /// The process ended without cleaning up.
@@ -46,10 +46,10 @@ impl Directory {
     /// Creates the directory with mode 0700, and locks it.
     pub fn make(root: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
         let path = root.join(id);
-        make_private_folder(&path).map_err(unusable(&path))?;
-        let folder = Self::take(root, id)?;
-        fs::write(path.join(ENGINE), engine).map_err(unusable(&path))?;
-        Ok(folder)
+        create_private_dir(&path).map_err(file_error(&path))?;
+        let directory = Self::take(root, id)?;
+        fs::write(path.join(ENGINE), engine).map_err(file_error(&path))?;
+        Ok(directory)
     }
 
     /// Locks an existing directory. Fails if its rehearsal is still running.
@@ -60,9 +60,9 @@ impl Directory {
             .create(true)
             .truncate(false)
             .open(path.join(LOCK))
-            .map_err(unusable(&path))?;
-        if !is_free(&file).map_err(unusable(&path))? {
-            return Err(RehearsalError::GoesOn { id: id.to_owned() });
+            .map_err(file_error(&path))?;
+        if !try_lock(&file).map_err(file_error(&path))? {
+            return Err(RehearsalError::Running { id: id.to_owned() });
         }
         Ok(Self { path, _lock: file })
     }
@@ -73,13 +73,13 @@ impl Directory {
 
     /// Records that the user chose to keep the cluster.
     pub fn keep(&self) -> Result<(), RehearsalError> {
-        fs::write(self.path.join(KEPT), "").map_err(unusable(&self.path))
+        fs::write(self.path.join(KEPT), "").map_err(file_error(&self.path))
     }
 
     pub fn remove(self) -> Result<(), RehearsalError> {
         match fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(unusable(&self.path)(error))
+                Err(file_error(&self.path)(error))
             }
             _ => Ok(()),
         }
@@ -87,7 +87,7 @@ impl Directory {
 }
 
 /// Returns the ids of the rehearsals in `root` that use this engine.
-pub fn known(root: &Path, engine: &str) -> Vec<String> {
+pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
@@ -97,20 +97,20 @@ pub fn known(root: &Path, engine: &str) -> Vec<String> {
         .collect()
 }
 
-pub fn mark(root: &Path, id: &str) -> Mark {
+pub fn status(root: &Path, id: &str) -> Status {
     let path = root.join(id);
     let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK)) else {
-        return Mark::Unknown;
+        return Status::Unknown;
     };
-    match is_free(&file) {
-        Ok(true) if path.join(KEPT).exists() => Mark::Kept,
-        Ok(true) => Mark::LeftOver,
-        Ok(false) => Mark::GoesOn,
-        Err(_) => Mark::Unknown,
+    match try_lock(&file) {
+        Ok(true) if path.join(KEPT).exists() => Status::Kept,
+        Ok(true) => Status::LeftOver,
+        Ok(false) => Status::Running,
+        Err(_) => Status::Unknown,
     }
 }
 
-fn is_free(file: &File) -> io::Result<bool> {
+fn try_lock(file: &File) -> io::Result<bool> {
     match file.try_lock() {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),
@@ -118,7 +118,7 @@ fn is_free(file: &File) -> io::Result<bool> {
     }
 }
 
-fn unusable(path: &Path) -> impl Fn(io::Error) -> RehearsalError + '_ {
+fn file_error(path: &Path) -> impl Fn(io::Error) -> RehearsalError + '_ {
     move |error| RehearsalError::File {
         path: path.display().to_string(),
         why: error.to_string(),
@@ -142,24 +142,24 @@ mod tests {
     fn a_killed_rehearsal_is_told_from_one_that_goes_on_and_from_one_that_was_kept() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
-        assert_eq!(mark(root, "a"), Mark::Unknown);
-        let folder = Directory::make(root, "a", "unix:///x").unwrap();
-        assert_eq!(mark(root, "a"), Mark::GoesOn);
+        assert_eq!(status(root, "a"), Status::Unknown);
+        let directory = Directory::make(root, "a", "unix:///x").unwrap();
+        assert_eq!(status(root, "a"), Status::Running);
         assert!(matches!(
             Directory::take(root, "a"),
-            Err(RehearsalError::GoesOn { .. })
+            Err(RehearsalError::Running { .. })
         ));
-        drop(folder);
-        let ended = || Some(mark(root, "a")).filter(|mark| *mark != Mark::GoesOn);
+        drop(directory);
+        let ended = || Some(status(root, "a")).filter(|status| *status != Status::Running);
         let take = || Directory::take(root, "a").ok();
-        assert_eq!(soon(ended), Mark::LeftOver);
-        assert_eq!(known(root, "unix:///x"), ["a"]);
-        assert!(known(root, "unix:///y").is_empty());
-        let folder = soon(take);
-        folder.keep().unwrap();
-        drop(folder);
-        assert_eq!(soon(ended), Mark::Kept);
+        assert_eq!(soon(ended), Status::LeftOver);
+        assert_eq!(ids_on_engine(root, "unix:///x"), ["a"]);
+        assert!(ids_on_engine(root, "unix:///y").is_empty());
+        let directory = soon(take);
+        directory.keep().unwrap();
+        drop(directory);
+        assert_eq!(soon(ended), Status::Kept);
         soon(take).remove().unwrap();
-        assert_eq!(mark(root, "a"), Mark::Unknown);
+        assert_eq!(status(root, "a"), Status::Unknown);
     }
 }

@@ -9,7 +9,7 @@ use super::error::RehearsalError;
 /// engine must be local, because the members publish their ports on its 127.0.0.1.
 pub fn local_engine(given: Option<&str>) -> Result<(Engine, DockerHostArg), RehearsalError> {
     if cfg!(windows) {
-        return Err(RehearsalError::NotHere);
+        return Err(RehearsalError::UnsupportedSystem);
     }
     let options = EngineOptions {
         host: given.map(str::to_owned),

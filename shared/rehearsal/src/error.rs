@@ -9,14 +9,14 @@ pub enum RehearsalError {
     #[error("the docker engine at \"{host}\" is not on this machine")]
     NotLocal { host: String },
     #[error("a rehearsal needs Linux or macOS")]
-    NotHere,
+    UnsupportedSystem,
     #[error("the image \"{image}\" is not on the docker engine at \"{host}\"")]
     NoImage { image: String, host: String },
-    #[error("the image \"{image}\" did not report its etcd version: {said}")]
+    #[error("the image \"{image}\" did not report its etcd version: {output}")]
     NoEtcd {
         image: String,
         /// The last line that the container printed.
-        said: String,
+        output: String,
     },
     #[error(transparent)]
     Engine(#[from] EngineError),
@@ -33,15 +33,16 @@ pub enum RehearsalError {
     #[error("\"{path}\" cannot be used: {why}")]
     File { path: String, why: String },
     #[error("the rehearsal {id} is running in another process")]
-    GoesOn { id: String },
+    Running { id: String },
 }
 
 impl Explain for RehearsalError {
     fn kind(&self) -> Kind {
         match self {
-            Self::NotLocal { .. } | Self::NotHere | Self::NoImage { .. } | Self::GoesOn { .. } => {
-                Kind::Refused
-            }
+            Self::NotLocal { .. }
+            | Self::UnsupportedSystem
+            | Self::NoImage { .. }
+            | Self::Running { .. } => Kind::Refused,
             Self::NoEtcd { .. } => Kind::Usage,
             Self::Engine(error) => error.kind(),
             _ => Kind::Failed,
@@ -53,7 +54,7 @@ impl Explain for RehearsalError {
             Self::NotLocal { .. } => Some(
                 "its members are reached through ports on its own 127.0.0.1: run the rehearsal there, or name this machine's with `--on unix:///var/run/docker.sock`".to_owned(),
             ),
-            Self::NotHere => Some(
+            Self::UnsupportedSystem => Some(
                 "run the Linux binary on a machine with Docker, or in the Windows Subsystem for Linux".to_owned(),
             ),
             Self::NoImage { image, .. } => Some(format!(

@@ -10,13 +10,13 @@ use super::error::RehearsalError;
 use super::{damage, request, tar_file};
 
 /// Describes the fault to the user.
-pub const WHAT: &str = "its database refers to one page twice: it panics at every start";
+pub const DESCRIPTION: &str = "its database refers to one page twice: it panics at every start";
 
 /// The number of restarts that counts as a crash loop (`docs/guides/replace.md`).
 const RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
-const PATIENCE: Duration = Duration::from_secs(600);
-const PAUSE: Duration = Duration::from_millis(200);
+const TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long etcd may take to shut down gracefully.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -24,17 +24,17 @@ const GRACE: Duration = Duration::from_secs(30);
 pub(crate) async fn break_member(
     engine: &Engine,
     container: &str,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<u64, RehearsalError> {
     let failed = |error: std::io::Error| RehearsalError::Break {
         why: error.to_string(),
     };
     engine.stop_container(container, Some(GRACE)).await?;
-    let tar = folder.join("database.tar");
+    let tar = directory.join("database.tar");
     let snap = format!("{}/member/snap", request::DATA_DIR);
     tar_file::fetch(engine, container, &format!("{snap}/db"), &tar).await?;
-    let (offset, bytes) = tar_file::place_of_file(&tar).map_err(failed)?;
-    damage::refer_twice(&tar, offset).map_err(failed)?;
+    let (offset, bytes) = tar_file::locate_file(&tar).map_err(failed)?;
+    damage::duplicate_page_reference(&tar, offset).map_err(failed)?;
     // Upload the same tar file, to preserve the owner, mode and times.
     let parts = tar_file::parts(File::open(&tar).map_err(failed)?);
     engine
@@ -48,10 +48,10 @@ pub(crate) async fn break_member(
         if inspect["RestartCount"].as_u64() >= Some(RESTARTS) {
             return Ok(bytes);
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             let why = "etcd is still running".to_owned();
             return Err(RehearsalError::Break { why });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -8,7 +8,7 @@ use docker_client::{Engine, EngineError};
 
 use super::cluster_spec::ClusterSpec;
 use super::error::RehearsalError;
-use super::once::once;
+use super::one_shot::run_once;
 use super::request;
 
 /// The official image, used if neither the user nor a real cluster names one.
@@ -30,11 +30,11 @@ pub struct ImageChoice {
 pub async fn choose_image(
     engine: &Engine,
     choice: &ImageChoice,
-    like: &ClusterSpec,
+    spec: &ClusterSpec,
     id: &str,
     printer: Printer,
 ) -> Result<(String, Version), RehearsalError> {
-    let image = wanted(choice, like);
+    let image = image_name(choice, spec);
     match engine.inspect_image(&image).await {
         Ok(_) => {}
         Err(EngineError::NotFound { .. }) if choice.pull => {
@@ -53,10 +53,10 @@ pub async fn choose_image(
         }
         Err(error) => return Err(error.into()),
     }
-    let asked = request::once(id, &image, &["etcd", "--version"], &[]);
-    let said = once(engine, &asked, DEADLINE, async |_| Ok(())).await;
-    let text = match said {
-        Ok(said) => said.text,
+    let asked = request::one_shot(id, &image, &["etcd", "--version"], &[]);
+    let output = run_once(engine, &asked, DEADLINE, async |_| Ok(())).await;
+    let text = match output {
+        Ok(output) => output.text,
         // The engine fails to start the container if the image has no etcd binary.
         Err(RehearsalError::Engine(
             EngineError::Api { message, .. } | EngineError::NotFound { message },
@@ -71,20 +71,20 @@ pub async fn choose_image(
         Some(version) => Ok((image, version)),
         None => Err(RehearsalError::NoEtcd {
             image,
-            said: text.lines().last().unwrap_or("nothing").to_owned(),
+            output: text.lines().last().unwrap_or("nothing").to_owned(),
         }),
     }
 }
 
-fn wanted(choice: &ImageChoice, like: &ClusterSpec) -> String {
+fn image_name(choice: &ImageChoice, spec: &ClusterSpec) -> String {
     let by_version = || {
-        let version = like.version?;
+        let version = spec.version?;
         Some(format!("quay.io/coreos/etcd:v{version}"))
     };
     choice
         .image
         .clone()
-        .or_else(|| like.image.clone())
+        .or_else(|| spec.image.clone())
         .or_else(by_version)
         .unwrap_or_else(|| DEFAULT_IMAGE.to_owned())
 }
@@ -100,12 +100,15 @@ mod tests {
             pull: false,
         };
         let none = ImageChoice::default();
-        let mut like = ClusterSpec::default();
-        assert_eq!(wanted(&none, &like), DEFAULT_IMAGE);
-        like.version = Some(Version::new(3, 5, 16));
-        assert_eq!(wanted(&none, &like), "quay.io/coreos/etcd:v3.5.16");
-        like.image = Some("rancher/mirrored-coreos-etcd:v3.4.15".to_owned());
-        assert_eq!(wanted(&none, &like), "rancher/mirrored-coreos-etcd:v3.4.15");
-        assert_eq!(wanted(&given, &like), "mine:1");
+        let mut spec = ClusterSpec::default();
+        assert_eq!(image_name(&none, &spec), DEFAULT_IMAGE);
+        spec.version = Some(Version::new(3, 5, 16));
+        assert_eq!(image_name(&none, &spec), "quay.io/coreos/etcd:v3.5.16");
+        spec.image = Some("rancher/mirrored-coreos-etcd:v3.4.15".to_owned());
+        assert_eq!(
+            image_name(&none, &spec),
+            "rancher/mirrored-coreos-etcd:v3.4.15"
+        );
+        assert_eq!(image_name(&given, &spec), "mine:1");
     }
 }

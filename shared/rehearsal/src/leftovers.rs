@@ -6,7 +6,7 @@ use std::path::Path;
 use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
-use super::directory::{self, Mark};
+use super::directory::{self, Status};
 use super::names;
 
 /// The ids of other rehearsals on an engine, by state.
@@ -22,23 +22,25 @@ pub struct Leftovers {
 
 /// Finds other rehearsals on the engine and in this user's state directory.
 pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, EngineError> {
-    let mut ids: BTreeSet<String> = directory::known(root, engine.host()).into_iter().collect();
+    let mut ids: BTreeSet<String> = directory::ids_on_engine(root, engine.host())
+        .into_iter()
+        .collect();
     let id = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
     let filter = ListFilter {
         all: true,
         filters: vec![("label".to_owned(), names::LABEL.to_owned())],
     };
     let mut labelled = engine.list_containers(&filter).await?;
-    labelled.extend(engine.networks_with(names::LABEL).await?);
-    labelled.extend(engine.volumes_with(names::LABEL).await?);
+    labelled.extend(engine.networks_with_label(names::LABEL).await?);
+    labelled.extend(engine.volumes_with_label(names::LABEL).await?);
     ids.extend(labelled.iter().filter_map(|entry| id(&entry["Labels"])));
     let mut found = Leftovers::default();
     for id in ids {
-        match directory::mark(root, &id) {
-            Mark::GoesOn => {}
-            Mark::Kept => found.kept.push(id),
-            Mark::LeftOver => found.ended.push(id),
-            Mark::Unknown => found.unknown.push(id),
+        match directory::status(root, &id) {
+            Status::Running => {}
+            Status::Kept => found.kept.push(id),
+            Status::LeftOver => found.ended.push(id),
+            Status::Unknown => found.unknown.push(id),
         }
     }
     Ok(found)

@@ -14,7 +14,7 @@ mod fill;
 mod image;
 mod leftovers;
 mod names;
-mod once;
+mod one_shot;
 mod rehearsal;
 mod report;
 mod request;
@@ -22,7 +22,7 @@ mod restore;
 mod tar_file;
 mod timings;
 
-pub use cleanup::{Removed, remove, remove_by_hand, stay_down};
+pub use cleanup::{Removed, disable_restarts, removal_commands, remove};
 pub use cluster_spec::ClusterSpec;
 pub use directory::{Directory, rehearsals_directory};
 pub use docker::local_engine;

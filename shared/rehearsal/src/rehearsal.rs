@@ -42,8 +42,8 @@ pub struct RehearsalOptions {
 pub struct Rehearsal {
     id: String,
     engine: Engine,
-    folder: PathBuf,
-    like: ClusterSpec,
+    directory: PathBuf,
+    spec: ClusterSpec,
     options: RehearsalOptions,
     image: String,
     version: Version,
@@ -58,28 +58,28 @@ impl Rehearsal {
     /// Creates the cluster, writes test keys and breaks it. After a failure, the caller must
     /// [remove](super::remove) what was created.
     pub async fn prepare(
-        folder: &Directory,
+        directory: &Directory,
         id: &str,
         on: (&Engine, DockerHostArg),
-        mut like: ClusterSpec,
+        mut spec: ClusterSpec,
         options: RehearsalOptions,
         printer: Printer,
     ) -> Result<Self, ShownError> {
         let (engine, address) = on;
-        let (image, version) = choose_image(engine, &options.image, &like, id, printer).await?;
-        if let Some(real) = like.version
+        let (image, version) = choose_image(engine, &options.image, &spec, id, printer).await?;
+        if let Some(real) = spec.version
             && real.minor_pair() != version.minor_pair()
         {
             printer.warning(&format!(
                 "the real cluster runs etcd {real}, the rehearsal {version}: its flags are left out, because another version may not know them"
             ));
-            like.flags.clear();
+            spec.flags.clear();
         }
-        like.flags.retain(|(flag, _)| {
+        spec.flags.retain(|(flag, _)| {
             diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
         });
         let begun = Instant::now();
-        let members = like.members;
+        let members = spec.members;
         printer.note(&format!(
             "creating a cluster of {members} members of etcd {version} ({image}) on {}",
             engine.host()
@@ -88,12 +88,12 @@ impl Rehearsal {
             ShownError::failed("no free port on 127.0.0.1 was found").caused_by(error)
         })?;
         let settings = cluster::settings(id, address, &ports, options.login.clone())?;
-        cluster::make_room(engine, id, members).await?;
+        cluster::create_network_and_volumes(engine, id, members).await?;
         if let Some(snapshot) = &options.snapshot {
             printer.note(&format!("loading the snapshot \"{}\"", snapshot.display()));
             restore::restore(engine, id, &image, members, snapshot).await?;
         }
-        cluster::start(engine, id, &image, &ports, &like.flags).await?;
+        cluster::start(engine, id, &image, &ports, &spec.flags).await?;
         cluster::wait_healthy(engine, id, &settings, members).await?;
         let client = client(&settings).await?;
         fill::fill(&client).await?;
@@ -105,9 +105,9 @@ impl Rehearsal {
         let damage = async {
             let mut database_bytes = 0;
             for offset in 0..broken {
-                let target = names::member(id, (like.target + offset) % members + 1);
-                printer.note(&format!("breaking \"{target}\": {}", fault::WHAT));
-                database_bytes = fault::break_member(engine, &target, folder.path()).await?;
+                let target = names::member(id, (spec.target + offset) % members + 1);
+                printer.note(&format!("breaking \"{target}\": {}", fault::DESCRIPTION));
+                database_bytes = fault::break_member(engine, &target, directory.path()).await?;
             }
             Ok::<_, RehearsalError>(database_bytes)
         };
@@ -119,8 +119,8 @@ impl Rehearsal {
         Ok(Self {
             id: id.to_owned(),
             engine: engine.clone(),
-            folder: folder.path().to_owned(),
-            like,
+            directory: directory.path().to_owned(),
+            spec,
             options,
             image,
             version,
@@ -133,7 +133,7 @@ impl Rehearsal {
 
     /// The member that is to be replaced.
     pub fn member(&self) -> String {
-        names::member(&self.id, self.like.target + 1)
+        names::member(&self.id, self.spec.target + 1)
     }
 
     /// How an operation reaches this cluster, and where it keeps its files.
@@ -145,7 +145,7 @@ impl Rehearsal {
                 wait: Some(self.options.wait),
                 ..Choices::default()
             },
-            runs: self.folder.join("runs"),
+            runs: self.directory.join("runs"),
             aside_dir: None,
             access_flags: self.settings.flags.clone(),
         };
@@ -175,16 +175,16 @@ impl Rehearsal {
             engine: self.engine.host().to_owned(),
             image: self.image.clone(),
             etcd_version: self.version,
-            members: self.like.members,
+            members: self.spec.members,
             member: self.member(),
-            stands_for: self.like.stands_for.clone(),
+            stands_for: self.spec.stands_for.clone(),
             snapshot: self
                 .options
                 .snapshot
                 .as_ref()
                 .map(|path| path.display().to_string()),
             database_bytes: self.database_bytes,
-            fault: fault::WHAT,
+            fault: fault::DESCRIPTION,
             preparation_seconds: self.preparation.as_secs_f64(),
             steps: timings(&parse(&text)),
             replacement_seconds: took.as_secs_f64(),

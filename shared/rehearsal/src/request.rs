@@ -112,7 +112,7 @@ impl Member<'_> {
 }
 
 /// Returns the create request of a container that runs one command without a network.
-pub fn once(id: &str, image: &str, words: &[&str], mounts: &[Value]) -> Value {
+pub fn one_shot(id: &str, image: &str, words: &[&str], mounts: &[Value]) -> Value {
     let (program, arguments) = words.split_first().unwrap_or((&"etcd", &[]));
     json!({
         "Image": image,

@@ -5,7 +5,7 @@ use std::path::Path;
 use docker_client::Engine;
 
 use super::error::RehearsalError;
-use super::once::{Said, once};
+use super::one_shot::{ContainerOutput, run_once};
 use super::{names, request, tar_file};
 
 /// The name of the snapshot on its volume.
@@ -33,7 +33,7 @@ pub async fn restore(
     for number in 1..=members {
         let name = names::member(id, number);
         let mounts = [mounted.clone(), request::mount(&name, request::VOLUME)];
-        let mut said = Said {
+        let mut output = ContainerOutput {
             code: -1,
             text: String::new(),
         };
@@ -57,33 +57,34 @@ pub async fn restore(
                 ),
             ];
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            let asked = request::once(id, image, &words, &mounts);
+            let asked = request::one_shot(id, image, &words, &mounts);
             let is_first = number == 1 && program == "etcdutl";
-            let ran = once(engine, &asked, tar_file::DEADLINE, async |container| {
+            let ran = run_once(engine, &asked, tar_file::DEADLINE, async |container| {
                 if !is_first {
                     return Ok(());
                 }
-                let tar = tar_file::of_file(snapshot, FILE).map_err(|e| failed(e.to_string()))?;
-                let folder = request::SNAPSHOT_VOLUME;
-                let put = engine.put_archive_stream(container, folder, tar, tar_file::DEADLINE);
+                let tar =
+                    tar_file::stream_file(snapshot, FILE).map_err(|e| failed(e.to_string()))?;
+                let directory = request::SNAPSHOT_VOLUME;
+                let put = engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
                 Ok(put.await?)
             })
             .await;
             match ran {
-                Ok(ended) => said = ended,
+                Ok(ended) => output = ended,
                 // The image has no etcdutl, so the container failed to start.
                 Err(RehearsalError::Engine(error)) if program == "etcdutl" => {
-                    said.text = error.to_string();
+                    output.text = error.to_string();
                     continue;
                 }
                 Err(error) => return Err(error),
             }
-            if said.code == 0 {
+            if output.code == 0 {
                 break;
             }
         }
-        if said.code != 0 {
-            return Err(failed(last_line(&said.text)));
+        if output.code != 0 {
+            return Err(failed(last_line(&output.text)));
         }
     }
     engine.remove_volume(&volume).await?;

@@ -18,7 +18,7 @@ pub const DEADLINE: Duration = Duration::from_secs(1800);
 const BLOCK_BYTES: u64 = 512;
 
 /// Streams a tar archive that contains one file.
-pub(crate) fn of_file(
+pub(crate) fn stream_file(
     path: &Path,
     name: &str,
 ) -> io::Result<impl Stream<Item = io::Result<Bytes>> + Send + use<>> {
@@ -75,7 +75,7 @@ pub async fn fetch(
 }
 
 /// Returns the offset and size of the first file in a tar archive.
-pub(crate) fn place_of_file(tar: &Path) -> io::Result<(u64, u64)> {
+pub(crate) fn locate_file(tar: &Path) -> io::Result<(u64, u64)> {
     let mut archive = tar::Archive::new(File::open(tar)?);
     let entry = archive
         .entries()?
@@ -90,19 +90,19 @@ mod tests {
 
     #[tokio::test]
     async fn a_tar_made_on_the_way_is_one_that_others_read() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, tar) = (folder.path().join("f"), folder.path().join("t"));
+        let directory = tempfile::tempdir().unwrap();
+        let (path, tar) = (directory.path().join("f"), directory.path().join("t"));
         for size in [0, 1, 512, 3_000_000] {
             let content = vec![7_u8; size];
             std::fs::write(&path, &content).unwrap();
             let mut bytes = Vec::new();
-            let mut stream = std::pin::pin!(of_file(&path, "name").unwrap());
+            let mut stream = std::pin::pin!(stream_file(&path, "name").unwrap());
             while let Some(part) = stream.next().await {
                 bytes.extend_from_slice(&part.unwrap());
             }
             std::fs::write(&tar, &bytes).unwrap();
             let place = (BLOCK_BYTES, u64::try_from(size).unwrap());
-            assert_eq!(place_of_file(&tar).unwrap(), place);
+            assert_eq!(locate_file(&tar).unwrap(), place);
             let mut archive = tar::Archive::new(bytes.as_slice());
             let mut entry = archive.entries().unwrap().next().unwrap().unwrap();
             assert_eq!(entry.path().unwrap().to_str(), Some("name"));

@@ -8,7 +8,7 @@
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
-use cli::system::make_private_folder;
+use cli::system::create_private_dir;
 use etcd_files::format::messages::ENTRY_NORMAL;
 use etcd_files::format::{
     ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, RecordKind, Revision, SnapshotRecord,
@@ -119,7 +119,7 @@ impl Salvage {
     pub fn stage(&self, directory: &Path, watch: Watch<'_>) -> Result<u64, SalvageError> {
         let [database, log] = [STAGED_DATABASE, STAGED_LOG].map(|name| directory.join(name));
         for parent in [&database, &log].map(|path| path.parent().unwrap_or(directory)) {
-            make_private_folder(parent).map_err(SalvageError::writing(parent))?;
+            create_private_dir(parent).map_err(SalvageError::writing(parent))?;
         }
         (self.write_base(&database, watch)).map_err(SalvageError::writing(&database))?;
         self.write_log(&log).map_err(SalvageError::writing(&log))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::error::{Kind, ShownError};
 use cli::output::Printer;
-use cli::system::stopped;
+use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{Environment, follows_context, settings, with_password};
 use cluster::kubernetes::{Selection, cluster_roles, current_context};
@@ -107,5 +107,5 @@ async fn interrupted(args: &CheckArgs) {
     if !makes_pods || args.watch.is_some() {
         std::future::pending::<()>().await;
     }
-    stopped().await;
+    shutdown_signal().await;
 }

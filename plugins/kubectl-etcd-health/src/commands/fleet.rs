@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::error::{Kind, ShownError};
 use cli::output::Printer;
-use cli::system::{forbid_prompts, stopped};
+use cli::system::{forbid_prompts, shutdown_signal};
 use cluster::access::args::KubeArgs;
 use cluster::access::{ContextFile, Environment, follows_context, settings};
 use cluster::kubernetes::{Fleet, KubeError};
@@ -52,7 +52,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut reports = Vec::new();
     runtime()?.block_on(async {
         tokio::spawn(async move {
-            stopped().await;
+            shutdown_signal().await;
             cancel.send_replace(true);
         });
         let pending = selected.iter().take_while(|_| !*cancelled.borrow());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use cli::output::{Printer, Style};
-use cli::system::stopped;
+use cli::system::shutdown_signal;
 use diagnosis::model::Assessment;
 use health_report::{OutputFormat, render};
 
@@ -56,7 +56,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
         };
         tokio::select! {
             done = round => done?,
-            () = stopped() => return Ok(code),
+            () = shutdown_signal() => return Ok(code),
         }
     }
 }

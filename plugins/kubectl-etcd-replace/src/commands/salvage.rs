@@ -9,7 +9,7 @@ use base::error::ShownError;
 use base::human::counted;
 use clap::Args;
 use cli::output::Printer;
-use cli::system::sync_folder;
+use cli::system::sync_dir;
 use diagnosis::recovery::REVISION_BUMP;
 use engine::interrupt::unless_stopped;
 use engine::output;
@@ -119,7 +119,7 @@ async fn rebuild<'a>(
         salvage.write_review(review_file.insert(PathBuf::from(name)))?;
     }
     if is_agreed(&summary) {
-        let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_folder(parent));
+        let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_dir(parent));
         renamed.map_err(cannot_write(&args.file))?;
     }
     Ok(Report {

@@ -8,7 +8,7 @@ use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 pub fn attach(tree: Command, find: &dyn Fn(&str) -> Option<ArgValueCandidates>) -> Command {
     tree.mut_args(|arg| match find(arg.get_id().as_str()) {
         Some(candidates) => arg.add(candidates),
-        None if takes_a_path(&arg) => arg.add(ArgValueCompleter::new(super::answer::shell_files)),
+        None if takes_a_path(&arg) => arg.add(ArgValueCompleter::new(super::complete::shell_files)),
         None => arg,
     })
     .mut_subcommands(|subcommand| attach(subcommand, find))

@@ -30,7 +30,7 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let text = name.to_string_lossy();
     let own = text.strip_prefix("kubectl-").unwrap_or(&text);
     let helper = plugin.with_file_name(format!("kubectl_complete-{own}"));
-    if !may_go(&helper, name) {
+    if !is_replaceable(&helper, name) {
         return Err(ShownError::usage(format!(
             "{:?} already exists and is not this plugin's completion helper",
             helper.display()
@@ -52,7 +52,7 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
 
 /// Returns whether `helper` is absent, a link to the plugin, a dangling link, a release's script
 /// or, on Windows, an earlier copy.
-fn may_go(helper: &Path, plugin: &OsStr) -> bool {
+fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
     let Ok(there) = fs::symlink_metadata(helper) else {
         return true;
     };
@@ -107,9 +107,9 @@ mod tests {
             ),
         ];
         for (what, prepare, goes) in cases {
-            let folder = tempfile::tempdir().unwrap();
-            let plugin = folder.path().join("kubectl-x_y");
-            let helper = folder.path().join(HELPER);
+            let directory = tempfile::tempdir().unwrap();
+            let plugin = directory.path().join("kubectl-x_y");
+            let helper = directory.path().join(HELPER);
             prepare(&helper);
             let linked = link_helper(&plugin);
             assert_eq!(linked.is_ok(), goes, "{what}: {linked:?}");

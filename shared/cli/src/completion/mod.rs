@@ -2,18 +2,18 @@
 
 //! Shell completion in cobra's protocol, which kubectl and all our completion scripts use.
 
-mod answer;
 mod attach;
 mod command;
+mod complete;
 mod install;
 mod request;
 mod script;
-mod within;
+mod timeout;
 
-pub use answer::answer;
 pub use attach::attach;
 pub use command::CompletionCommand;
+pub use complete::complete;
 pub use install::link_helper;
-pub use request::{asked, value_of};
+pub use request::{flag_value, requested_words};
 pub use script::{Shell, helper, script};
-pub use within::{PATIENCE, within};
+pub use timeout::{LOOKUP_TIMEOUT, run_with_timeout};

@@ -12,7 +12,7 @@ const HIDDEN_COMMAND: &str = "__complete";
 
 /// Returns the words up to and including the one at the cursor, or `None` if `argv` is not a
 /// completion request.
-pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
+pub fn requested_words(argv: &[OsString]) -> Option<Vec<OsString>> {
     let (program, rest) = argv.split_first()?;
     let name = Path::new(program).file_name().unwrap_or_default();
     if name.to_string_lossy().starts_with(HELPER_PREFIX) {
@@ -25,7 +25,7 @@ pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 /// Returns the last value given as `--flag value` or `--flag=value` before the cursor.
-pub fn value_of(words: &[OsString], flag: &str) -> Option<String> {
+pub fn flag_value(words: &[OsString], flag: &str) -> Option<String> {
     let (_, before) = words.split_last()?;
     let mut found = None;
     let mut words = before.iter().map(|word| word.to_string_lossy());
@@ -52,22 +52,25 @@ mod tests {
 
     #[test]
     fn both_ways_of_asking_are_seen_and_work_is_not_taken_for_one() {
-        let helper = asked(&words("/x/kubectl_complete-etcd_health explain db"));
+        let helper = requested_words(&words("/x/kubectl_complete-etcd_health explain db"));
         assert_eq!(helper, Some(words("explain db")));
-        let hidden = asked(&words("kubectl-etcd_health __complete explain db"));
+        let hidden = requested_words(&words("kubectl-etcd_health __complete explain db"));
         assert_eq!(hidden, Some(words("explain db")));
         assert_eq!(
-            asked(&words("kubectl-etcd_health explain __complete")),
+            requested_words(&words("kubectl-etcd_health explain __complete")),
             None
         );
-        assert_eq!(asked(&[]), None);
+        assert_eq!(requested_words(&[]), None);
     }
 
     #[test]
     fn a_flag_is_found_in_both_spellings_and_only_before_the_cursor() {
         let both = words("--kubeconfig a --kubeconfig=b --context ");
-        assert_eq!(value_of(&both, "--kubeconfig").as_deref(), Some("b"));
-        assert_eq!(value_of(&words("--kubeconfig=a"), "--kubeconfig"), None);
-        assert_eq!(value_of(&words("--kubeconfiga=a x"), "--kubeconfig"), None);
+        assert_eq!(flag_value(&both, "--kubeconfig").as_deref(), Some("b"));
+        assert_eq!(flag_value(&words("--kubeconfig=a"), "--kubeconfig"), None);
+        assert_eq!(
+            flag_value(&words("--kubeconfiga=a x"), "--kubeconfig"),
+            None
+        );
     }
 }

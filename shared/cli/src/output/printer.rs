@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use base::error::ShownError;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::invocation::in_own_words;
+use crate::invocation::with_invoked_names;
 
 /// Writes data to stdout and everything else to stderr. Uses colour only on a terminal, and honours
 /// `NO_COLOR`.
@@ -94,7 +94,7 @@ impl Printer {
     /// Writes prose to stdout. Adapts the plugins' names and, in plain mode, removes column
     /// alignment.
     pub fn text(self, text: &str) {
-        let text = in_own_words(text);
+        let text = with_invoked_names(text);
         if self.plain {
             self.data(&without_columns(&text));
         } else {
@@ -165,7 +165,7 @@ impl Printer {
 
     fn line(self, text: &str) {
         let mut err = anstream::stderr().lock();
-        let _ = writeln!(err, "{}", in_own_words(text));
+        let _ = writeln!(err, "{}", with_invoked_names(text));
     }
 }
 

@@ -23,8 +23,8 @@ fn make(target: &Path, link: &Path) -> io::Result<()> {
 
 #[cfg(not(unix))]
 fn make(target: &Path, link: &Path) -> io::Result<()> {
-    let folder = link.parent().unwrap_or(Path::new(""));
-    fs::copy(folder.join(target), link).map(drop)
+    let directory = link.parent().unwrap_or(Path::new(""));
+    fs::copy(directory.join(target), link).map(drop)
 }
 
 #[cfg(all(test, unix))]
@@ -33,15 +33,15 @@ mod tests {
 
     #[test]
     fn the_name_is_taken_over_in_one_step_and_nothing_else_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let link = folder.path().join("link");
+        let directory = tempfile::tempdir().unwrap();
+        let link = directory.path().join("link");
         for target in ["one", "two"] {
             link_program(Path::new(target), &link).unwrap();
             assert_eq!(fs::read_link(&link).unwrap(), Path::new(target));
         }
-        let taken = folder.path().join("taken");
+        let taken = directory.path().join("taken");
         fs::create_dir(&taken).unwrap();
         assert!(link_program(Path::new("one"), &taken).is_err());
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2);
     }
 }

@@ -41,8 +41,8 @@ mod tests {
 
     #[test]
     fn one_has_it_until_it_is_dropped_and_anybody_can_read() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("f");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("f");
         std::fs::write(&path, "content").unwrap();
         let open = || File::options().append(true).open(&path).unwrap();
         let first = Lock::take(&path, &open()).unwrap();

@@ -2,18 +2,18 @@
 
 //! Hides the differences between operating systems.
 
+mod disk_space;
+mod identity;
 mod link;
 mod lock;
-mod person;
 mod private;
 mod prompt;
-mod room;
-mod stopped;
+mod signals;
 
+pub use disk_space::free_bytes;
+pub use identity::{machine_name, user_name};
 pub use link::link_program;
 pub use lock::Lock;
-pub use person::{machine_name, user_name};
-pub use private::{make_private_folder, private_file, private_program, sync_folder};
+pub use private::{create_private_dir, private_executable, private_file, sync_dir};
 pub use prompt::{forbid_prompts, may_prompt};
-pub use room::free_bytes;
-pub use stopped::stopped;
+pub use signals::shutdown_signal;

@@ -13,12 +13,12 @@ pub fn private_file() -> OpenOptions {
 }
 
 /// Returns options that create an executable with mode 0700.
-pub fn private_program() -> OpenOptions {
+pub fn private_executable() -> OpenOptions {
     with_mode(0o700)
 }
 
 /// Creates a directory and its parents with mode 0700. Existing directories are unchanged.
-pub fn make_private_folder(path: &Path) -> io::Result<()> {
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -26,7 +26,7 @@ pub fn make_private_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Syncs a directory so that its entries survive a crash. Windows needs no such call.
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+pub fn sync_dir(path: &Path) -> io::Result<()> {
     if cfg!(unix) {
         std::fs::File::open(path)?.sync_all()?;
     }

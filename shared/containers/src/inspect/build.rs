@@ -16,9 +16,9 @@ pub fn run_spec(request: &Request, facts: &EngineFacts) -> RunSpec {
 }
 
 /// Returns a one-line command that starts the container in the background.
-pub fn typed_command(request: &Request, facts: &EngineFacts) -> String {
+pub fn one_line_command(request: &Request, facts: &EngineFacts) -> String {
     let mut spec = run_spec(request, facts);
-    spec.fit(!spec.needs_script());
+    spec.adapt_to_verb(!spec.needs_script());
     let style = ShellStyle {
         one_line: true,
         verb: Verb::Run,
@@ -44,7 +44,7 @@ mod tests {
         let command = |source: &str| {
             let host = json!({"Mounts": [{"Type": "bind", "Source": source, "Target": "/host", "ReadOnly": true,
                 "BindOptions": {"Propagation": "rslave", "CreateMountpoint": true}}]});
-            typed_command(&request(&host), &EngineFacts::default())
+            one_line_command(&request(&host), &EngineFacts::default())
         };
         assert!(command("/").contains(" --volume /:/host:ro,rslave "));
         assert!(command("/a:b").contains(",bind-create-src=true "));
@@ -59,8 +59,8 @@ mod tests {
             api: Some((1, minor)),
             ..EngineFacts::default()
         };
-        assert!(typed_command(&request, &engine(47)).contains(".eth0."));
-        let command = typed_command(&request, &engine(48));
+        assert!(one_line_command(&request, &engine(47)).contains(".eth0."));
+        let command = one_line_command(&request, &engine(48));
         assert!(!command.contains(".eth0.") && command.contains(".all."));
         let losses = run_spec(&request, &engine(48)).losses;
         assert!(losses.iter().any(|loss| {

@@ -94,7 +94,7 @@ fn flat(source: &Source) -> BTreeMap<String, Value> {
     if hostname == Some(short_id) {
         fields.remove("Config.Hostname");
     }
-    for endpoint in endpoints::asked_for(source) {
+    for endpoint in endpoints::requested(source) {
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
         fields.insert(name.clone(), serde_json::json!({}));
         for (key, value) in &endpoint.settings {

@@ -29,7 +29,7 @@ pub(super) fn is_user_defined(mode: &str) -> bool {
 
 /// Returns the requested endpoints, starting with that of the network mode. Omits runtime state
 /// such as assigned addresses and endpoint IDs.
-pub(super) fn asked_for(source: &Source) -> Vec<Endpoint> {
+pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
     let container = &source.container;
     let mode = text(at(at(container, "HostConfig"), "NetworkMode"));
     if mode.starts_with("container:") {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// An entrypoint and a command, in which `None` means JSON null.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Words {
+pub(super) struct CommandLine {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) cmd: Option<Vec<String>>,
 }
@@ -28,7 +28,7 @@ fn is_none_or_empty(list: &Option<Vec<String>>) -> bool {
 }
 
 /// Merges a request with an image's defaults, as the engine does.
-pub(super) fn merged(asked: &Words, image: &Words) -> Words {
+pub(super) fn merge_command(asked: &CommandLine, image: &CommandLine) -> CommandLine {
     let mut result = asked.clone();
     if is_none_or_empty(&result.entrypoint) {
         if is_none_or_empty(&result.cmd) {
@@ -45,7 +45,10 @@ pub(super) fn merged(asked: &Words, image: &Words) -> Words {
 }
 
 /// Returns the smallest request that produces `result` on `image`, or `Err` with the closest one.
-pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Words> {
+pub(super) fn requested_command(
+    result: &CommandLine,
+    image: &CommandLine,
+) -> Result<CommandLine, CommandLine> {
     let reset = Some(vec![String::new()]);
     let given = if is_none_or_empty(&result.entrypoint) {
         reset
@@ -53,31 +56,31 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
         result.entrypoint.clone()
     };
     let candidates = [
-        Words {
+        CommandLine {
             entrypoint: None,
             cmd: None,
         },
-        Words {
+        CommandLine {
             entrypoint: None,
             cmd: result.cmd.clone(),
         },
-        Words {
+        CommandLine {
             entrypoint: given.clone(),
             cmd: None,
         },
-        Words {
+        CommandLine {
             entrypoint: given.clone(),
             cmd: result.cmd.clone(),
         },
     ];
     if let Some(exact) = candidates
         .iter()
-        .find(|asked| merged(asked, image) == *result)
+        .find(|asked| merge_command(asked, image) == *result)
     {
         return Ok(exact.clone());
     }
     // An empty list and null start the same process.
-    let same = |a: &Words, b: &Words| {
+    let same = |a: &CommandLine, b: &CommandLine| {
         let eq = |x: &Option<Vec<String>>, y: &Option<Vec<String>>| {
             x == y || (is_none_or_empty(x) && is_none_or_empty(y))
         };
@@ -85,10 +88,10 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
     };
     match candidates
         .iter()
-        .find(|asked| same(&merged(asked, image), result))
+        .find(|asked| same(&merge_command(asked, image), result))
     {
         Some(same) => Ok(same.clone()),
-        None => Err(Words {
+        None => Err(CommandLine {
             entrypoint: given,
             cmd: result.cmd.clone(),
         }),
@@ -96,7 +99,7 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
 }
 
 /// Appends the variables of `image` that `asked` does not set.
-pub(super) fn completed(asked: &[String], image: &[String]) -> Vec<String> {
+pub(super) fn merge_env(asked: &[String], image: &[String]) -> Vec<String> {
     let inherited = image
         .iter()
         .filter(|entry| !asked.iter().any(|own| key(own) == key(entry)));
@@ -109,12 +112,12 @@ fn key(entry: &str) -> &str {
 
 /// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
 /// to give `result`. Also returns the image's variables that the container lacks.
-pub(super) fn env_asked_for(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
+pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
         let Some(asked) = result.get(..length) else {
             break;
         };
-        if completed(asked, image) == result {
+        if merge_env(asked, image) == result {
             return (asked.to_vec(), Vec::new());
         }
     }
@@ -135,13 +138,13 @@ mod tests {
     fn ask(
         image: (Option<Vec<String>>, Option<Vec<String>>),
         result: (Option<Vec<String>>, Option<Vec<String>>),
-    ) -> Result<Words, Words> {
-        words_asked_for(
-            &Words {
+    ) -> Result<CommandLine, CommandLine> {
+        requested_command(
+            &CommandLine {
                 entrypoint: result.0,
                 cmd: result.1,
             },
-            &Words {
+            &CommandLine {
                 entrypoint: image.0,
                 cmd: image.1,
             },
@@ -151,7 +154,7 @@ mod tests {
     #[test]
     fn only_what_the_image_does_not_give_is_asked_for() {
         let image = || (list(&["/e"]), list(&["c"]));
-        let asked = |entrypoint, cmd| Ok(Words { entrypoint, cmd });
+        let asked = |entrypoint, cmd| Ok(CommandLine { entrypoint, cmd });
         assert_eq!(
             ask(image(), (list(&["/e"]), list(&["c"]))),
             asked(None, None)
@@ -183,7 +186,7 @@ mod tests {
     fn inherited_variables_are_left_out_also_among_equal_ones() {
         let own = |words: &[&str]| list(words).unwrap_or_default();
         let image = own(&["PATH=/bin", "A=1"]);
-        let env = |result: &[&str]| env_asked_for(&own(result), &image);
+        let env = |result: &[&str]| requested_env(&own(result), &image);
         assert_eq!(env(&["PATH=/bin", "A=1"]), (vec![], vec![]));
         assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), (own(&["B=2"]), vec![]));
         assert_eq!(env(&["A=1", "PATH=/bin"]), (own(&["A=1"]), vec![]));

@@ -13,7 +13,6 @@ mod edit;
 mod endpoints;
 mod error;
 mod json;
-mod made;
 mod merge;
 mod options;
 mod paths;
@@ -27,18 +26,19 @@ mod saved_types;
 mod source;
 mod spec;
 mod system_paths;
+mod verify;
 
+pub(crate) use build::one_line_command;
 pub use build::run_spec;
-pub(crate) use build::typed_command;
 pub(crate) use change::change_source;
 pub use change::{
-    Changed, Changes, StartWords, parse_name, parse_pair, set_start_words, start_words, with_image,
+    Changed, Changes, ProcessConfig, parse_name, parse_pair, process_config, set_process_config,
+    with_image,
 };
 pub use diff::{Difference, diff};
 pub use edit::{EditedContainer, prepare};
 pub use endpoints::Endpoint;
 pub use error::InspectError;
-pub(crate) use made::differing_fields;
 use redact::mask_field;
 pub use redact::{mask_entry, mask_text, redact};
 pub(crate) use references::referred_ids;
@@ -48,3 +48,4 @@ pub(crate) use request::names_image;
 pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};
 pub use source::{EngineFacts, Source};
 pub use spec::{Loss, RunSpec};
+pub(crate) use verify::differing_fields;

@@ -12,7 +12,7 @@ use super::{Endpoint, Source};
 const SHM_BYTES: i64 = 65_536_000;
 const ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
 /// The capabilities that Docker grants by default and Podman does not.
-const NOT_ALLOWED: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
+const DOCKER_ONLY_CAPABILITIES: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
 /// Removes Podman's defaults from a request, and converts its values to Docker's.
 pub(super) fn subtract(
@@ -95,7 +95,7 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// Podman reports capabilities relative to Docker's defaults. Those in [`NOT_ALLOWED`] appear as
+/// Podman reports capabilities relative to Docker's defaults. Those in [`DOCKER_ONLY_CAPABILITIES`] appear as
 /// dropped by default, and do not appear at all if the user added them.
 fn capabilities(host: &mut Map<String, Value>) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
@@ -105,7 +105,7 @@ fn capabilities(host: &mut Map<String, Value>) {
         .map(str::to_owned)
         .collect();
     if !flag(of(host, "Privileged")) {
-        for name in NOT_ALLOWED {
+        for name in DOCKER_ONLY_CAPABILITIES {
             if !all.iter().chain(&added).any(|one| bare(one) == name) {
                 added.push(name.to_owned());
             }
@@ -113,7 +113,7 @@ fn capabilities(host: &mut Map<String, Value>) {
     }
     let dropped: Vec<&str> = texts(of(host, "CapDrop"))
         .into_iter()
-        .filter(|name| !NOT_ALLOWED.contains(&bare(name).as_str()))
+        .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&bare(name).as_str()))
         .collect();
     let dropped = json!(dropped);
     host.insert("CapDrop".to_owned(), dropped);
@@ -153,7 +153,7 @@ pub(super) fn fresh_volumes(
     host: &mut Map<String, Value>,
     source: &Source,
 ) {
-    let made_up = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+    let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image = source
         .image
         .as_ref()
@@ -165,7 +165,7 @@ pub(super) fn fresh_volumes(
             parts.next().unwrap_or_default(),
             parts.next().unwrap_or_default(),
         );
-        if !made_up(name) {
+        if !is_generated(name) {
             kept.push(bind.to_owned());
             continue;
         }

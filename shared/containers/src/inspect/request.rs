@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::endpoints::{self, Endpoint};
 use super::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
-use super::merge::{Words, env_asked_for, strings, words_asked_for};
+use super::merge::{CommandLine, requested_command, requested_env, strings};
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
@@ -66,7 +66,7 @@ impl Request {
             ..Self::default()
         };
         request.config.shift_remove("Image");
-        request.image_word(source);
+        request.select_image(source);
         // Podman lists every exposed port in `PortBindings`, and saved data may be Podman's.
         if source.engine.api.is_some() && !source.engine.podman {
             request.publish_bare_ports();
@@ -74,7 +74,7 @@ impl Request {
         request.subtract_image(source);
         request.subtract_engine(source);
         request.anonymous_volumes = anonymous_volumes(container);
-        request.endpoints = endpoints::asked_for(source);
+        request.endpoints = endpoints::requested(source);
         if source.engine.podman {
             podman::subtract(
                 &mut request.config,
@@ -172,18 +172,18 @@ impl Request {
     }
 
     /// Selects the image by name if the name still refers to it, or else by ID.
-    fn image_word(&mut self, source: &Source) {
+    fn select_image(&mut self, source: &Source) {
         let word = text(at(at(&source.container, "Config"), "Image"));
         let id = text(at(&source.container, "Image"));
         self.image = word.to_owned();
         let Some(image) = &source.image else {
             if source.engine.api.is_some() {
-                self.lose(
+                self.loss(
                     "Image",
                     "the image no longer exists, so its defaults are printed as options",
                 );
             } else {
-                self.lose(
+                self.loss(
                     "Image",
                     "without `--image-file`, the image's defaults are printed as options",
                 );
@@ -197,7 +197,7 @@ impl Request {
             let why = format!(
                 "\"{word}\" no longer refers to this container's image, so the image ID is printed"
             );
-            self.lose("Config.Image", &why);
+            self.loss("Config.Image", &why);
         }
     }
 
@@ -260,13 +260,13 @@ impl Request {
         }
 
         let own = strings(of(config, "Env")).unwrap_or_default();
-        let (asked, extra) = env_asked_for(&own, &strings(at(image, "Env")).unwrap_or_default());
+        let (asked, extra) = requested_env(&own, &strings(at(image, "Env")).unwrap_or_default());
         let words = |value: &Value, config: &Map<String, Value>| match value {
-            Value::Null => Words {
+            Value::Null => CommandLine {
                 entrypoint: strings(of(config, "Entrypoint")),
                 cmd: strings(of(config, "Cmd")),
             },
-            image => Words {
+            image => CommandLine {
                 entrypoint: strings(at(image, "Entrypoint")),
                 cmd: strings(at(image, "Cmd")),
             },
@@ -277,13 +277,13 @@ impl Request {
             result.entrypoint = None;
         }
         let given = match image {
-            Value::Null => Words {
+            Value::Null => CommandLine {
                 entrypoint: None,
                 cmd: None,
             },
             image => words(image, config),
         };
-        let (words, exact) = match words_asked_for(&result, &given) {
+        let (words, exact) = match requested_command(&result, &given) {
             Ok(words) => (words, true),
             Err(words) => (words, false),
         };
@@ -295,13 +295,13 @@ impl Request {
                 .split_once('=')
                 .map_or(entry.as_str(), |(name, _)| name)
                 .to_owned();
-            self.lose(
+            self.loss(
                 "Config.Env",
                 &format!("the image sets {name} and the container does not"),
             );
         }
         if !exact {
-            self.lose(
+            self.loss(
                 "Config.Cmd",
                 "no combination of entrypoint and command reproduces it with this image",
             );
@@ -311,7 +311,7 @@ impl Request {
                 && of(&self.config, key) != &Value::Null
                 && !is_empty(at(image, key))
             {
-                self.lose(
+                self.loss(
                     &format!("Config.{key}"),
                     "the image sets it and the container does not",
                 );
@@ -381,7 +381,7 @@ impl Request {
         }
     }
 
-    fn lose(&mut self, field: &str, why: &str) {
+    fn loss(&mut self, field: &str, why: &str) {
         let loss = Loss {
             field: field.to_owned(),
             why: why.to_owned(),
@@ -452,12 +452,13 @@ fn volume_name(mount: &Value) -> &str {
     if !told.is_empty() || text(at(mount, "Driver")) != "local" {
         return told;
     }
-    let made_up = |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+    let is_generated =
+        |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let source = text(at(mount, "Source")).strip_suffix("/_data");
     source
         .and_then(|path| path.rsplit_once("/volumes/"))
         .map(|(_, name)| name)
-        .filter(made_up)
+        .filter(is_generated)
         .unwrap_or_default()
 }
 

@@ -171,7 +171,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inspect::{Changes, prepare, typed_command};
+    use crate::inspect::{Changes, one_line_command, prepare};
 
     fn container() -> Value {
         json!({"Id": "0123456789abcdef", "Name": "/cam", "Image": "sha256:1",
@@ -184,7 +184,7 @@ mod tests {
         sources
             .map(|source| {
                 let edited = prepare(source, &Changes::default(), false)?;
-                Ok(typed_command(&edited.request, &edited.source.engine))
+                Ok(one_line_command(&edited.request, &edited.source.engine))
             })
             .collect()
     }

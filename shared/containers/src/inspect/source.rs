@@ -60,7 +60,7 @@ impl EngineFacts {
     }
 
     /// Returns whether the engine is known to support this API version.
-    pub fn speaks(&self, major: u16, minor: u16) -> bool {
+    pub fn supports_api(&self, major: u16, minor: u16) -> bool {
         self.api.is_some_and(|api| api >= (major, minor))
     }
 }

@@ -72,7 +72,7 @@ impl RunSpec {
 
     /// Adapts the options to `docker run` if `runs` is set, or else to `docker create`, which has
     /// no `--detach`. A run always detaches, so that Ctrl-C or a closed terminal cannot stop it.
-    pub fn fit(&mut self, runs: bool) {
+    pub fn adapt_to_verb(&mut self, runs: bool) {
         if runs && !self.detach {
             self.detach = true;
             // Docker rejects --attach together with --detach.
@@ -176,13 +176,13 @@ mod tests {
             spec
         };
         let mut run = foreground();
-        run.fit(true);
+        run.adapt_to_verb(true);
         let flags: Vec<&str> = run.options.iter().map(|option| option.flag).collect();
         assert!(run.detach && flags == ["--user"], "{flags:?}");
         assert!(run.losses.iter().all(|loss| loss.harmless) && run.losses.len() == 1);
         // `docker create` never blocks the shell.
         let mut create = foreground();
-        create.fit(false);
+        create.adapt_to_verb(false);
         assert_eq!(create, foreground());
     }
 }

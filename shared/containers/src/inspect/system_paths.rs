@@ -38,7 +38,7 @@ const READONLY: [&str; 5] = [
     "/proc/sysrq-trigger",
 ];
 /// The additional defaults of other versions.
-const ALSO: [&str; 8] = [
+const OTHER_DEFAULTS: [&str; 8] = [
     "/proc/asound",
     "/proc/interrupts",
     "/proc/sched_debug",
@@ -82,8 +82,9 @@ pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
             continue;
         }
         let paths = texts(value);
-        let is_known =
-            |path: &&str| own.contains(path) || ALSO.iter().any(|also| path.starts_with(also));
+        let is_known = |path: &&str| {
+            own.contains(path) || OTHER_DEFAULTS.iter().any(|also| path.starts_with(also))
+        };
         let of_kernel = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
         if !own.iter().all(|path| paths.contains(path)) || !paths.iter().all(of_kernel) {
             found.single.push(field);

@@ -27,7 +27,7 @@ pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>,
             Err(EngineError::NotFound { .. }) => continue,
             Err(error) => return Err(error),
         };
-        if let Some(how) = refers(&other, own_id, own_name) {
+        if let Some(how) = reference_kind(&other, own_id, own_name) {
             found.push(format!(
                 "{} ({how})",
                 text(&other, "/Name").trim_start_matches('/')
@@ -45,7 +45,7 @@ fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
 }
 
 /// Returns the kind of reference that `other` has to the given container.
-fn refers(other: &Value, id: &str, name: &str) -> Option<&'static str> {
+fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
     let is_own = |word: &str| {
         let word = word.trim_start_matches('/');
         word == name || (word.len() >= 12 && id.starts_with(word))
@@ -92,7 +92,7 @@ fn refers(other: &Value, id: &str, name: &str) -> Option<&'static str> {
 mod tests {
     use serde_json::json;
 
-    use super::refers;
+    use super::reference_kind;
 
     #[test]
     fn every_way_to_refer_is_seen() {
@@ -122,7 +122,7 @@ mod tests {
                 None,
             ),
         ] {
-            assert_eq!(refers(&other, id, "web"), how, "{other}");
+            assert_eq!(reference_kind(&other, id, "web"), how, "{other}");
         }
     }
 }

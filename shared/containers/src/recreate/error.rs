@@ -4,7 +4,7 @@ use base::error::{Explain, Kind};
 use docker_client::EngineError;
 
 /// A failure to re-create a container. The old container is in its original state, except after
-/// [`Self::NotBack`], [`Self::Lost`] and [`Self::NotKept`].
+/// [`Self::RollbackFailed`], [`Self::Lost`] and [`Self::CleanupFailed`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecreateError {
     #[error("{step} failed; \"{name}\" is in its original state")]
@@ -15,7 +15,7 @@ pub enum RecreateError {
         source: Box<EngineError>,
     },
     #[error("the new container failed to start; \"{name}\" is in its original state: {why}")]
-    NotUp {
+    NotReady {
         name: String,
         /// The exit code, health status or timeout, with the end of the log.
         why: String,
@@ -23,7 +23,7 @@ pub enum RecreateError {
     #[error(
         "the new container differs from the request; \"{name}\" is in its original state: {why}"
     )]
-    NotTheSame {
+    Mismatch {
         name: String,
         /// The fields that differ.
         why: String,
@@ -31,28 +31,28 @@ pub enum RecreateError {
     #[error("stopped; \"{name}\" is in its original state")]
     Interrupted { name: String },
     #[error("\"{name}\" cannot be re-created: {why}")]
-    Unfit {
+    Refused {
         name: String,
         why: String,
         hint: String,
     },
     #[error("\"{name}\" could not be restored; it is now named \"{old}\"")]
-    NotBack {
+    RollbackFailed {
         name: String,
         /// The old container's current name.
         old: String,
         /// The command that re-creates a container with `--rm`, which may no longer exist.
-        again: Option<String>,
+        create_command: Option<String>,
         #[source]
         source: Box<EngineError>,
     },
     /// Only the last step failed, which renames or removes the old container.
     #[error("the new container is in place, but the old one still exists as \"{old}\"")]
-    NotKept {
+    CleanupFailed {
         /// The old container's current name.
         old: String,
         /// The command that completes the step.
-        rest: String,
+        next_command: String,
         #[source]
         source: Box<EngineError>,
     },
@@ -63,7 +63,7 @@ pub enum RecreateError {
         name: String,
         /// The command that re-creates the container. It includes secrets, because no other copy of
         /// them remains.
-        again: String,
+        create_command: String,
         #[source]
         source: Box<EngineError>,
     },
@@ -76,30 +76,36 @@ impl Explain for RecreateError {
     fn kind(&self) -> Kind {
         match self {
             Self::Step { .. }
-            | Self::NotUp { .. }
-            | Self::NotTheSame { .. }
+            | Self::NotReady { .. }
+            | Self::Mismatch { .. }
             | Self::Lost { .. }
-            | Self::NotKept { .. }
-            | Self::NotBack { .. } => Kind::Failed,
+            | Self::CleanupFailed { .. }
+            | Self::RollbackFailed { .. } => Kind::Failed,
             Self::Interrupted { .. } => Kind::Interrupted,
-            Self::Unfit { .. } => Kind::Refused,
+            Self::Refused { .. } => Kind::Refused,
             Self::Engine(error) => error.kind(),
         }
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Unfit { hint, .. } => Some(hint.clone()),
-            Self::NotBack { again: None, .. } => {
-                Some("run the same command again to restore it".to_owned())
-            }
-            Self::NotBack {
-                again: Some(again), ..
+            Self::Refused { hint, .. } => Some(hint.clone()),
+            Self::RollbackFailed {
+                create_command: None,
+                ..
+            } => Some("run the same command again to restore it".to_owned()),
+            Self::RollbackFailed {
+                create_command: Some(create_command),
+                ..
             } => Some(format!(
-                "run the same command again to restore it; or create it manually: `{again}`"
+                "run the same command again to restore it; or create it manually: `{create_command}`"
             )),
-            Self::Lost { again, .. } => Some(format!("create it manually: `{again}`")),
-            Self::NotKept { rest, .. } => Some(format!("finish with `{rest}`")),
+            Self::Lost { create_command, .. } => {
+                Some(format!("create it manually: `{create_command}`"))
+            }
+            Self::CleanupFailed { next_command, .. } => {
+                Some(format!("finish with `{next_command}`"))
+            }
             Self::Engine(error) => error.hint(),
             Self::Step { source, .. } => match &**source {
                 EngineError::NotFound { message } if message.contains("No such image") => {

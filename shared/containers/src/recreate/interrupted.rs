@@ -5,9 +5,9 @@
 use base::error::ShownError;
 use docker_client::{Engine, EngineError};
 
-use super::life::id_of;
 use super::names::{next_name, parse_in_flight};
 use super::recover::{Leftover, leftovers};
+use super::state::id_of;
 use crate::inspect::{Changes, InspectError, Source, change_source};
 
 /// Returns whether an interrupted run already applied `changes`: a setting that they remove is
@@ -24,7 +24,7 @@ pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<b
 }
 
 /// Returns a container's original name, even if an interrupted run renamed it.
-pub async fn own_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
+pub async fn original_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
     // Check this first. The engine treats an unknown name such as `db` as an ID prefix, which could
     // match another container.
     if !leftovers(engine, container).await?.is_empty() {

@@ -18,34 +18,34 @@
 //! A container with `--rm` is removed when it stops. Step 2 therefore creates a stopped copy
 //! without `--rm`, which holds the anonymous volumes by name and takes the old container's role.
 
-mod chosen_ports;
+mod assigned_ports;
+mod cancellation;
 mod dependents;
 mod error;
-mod forward;
+mod files_outside_volumes;
 mod interrupted;
-mod kept;
-mod life;
 mod names;
+mod old_versions;
 mod operations;
-mod own_files;
 mod owner;
 mod plan;
-mod put_back;
+mod readiness;
 mod recover;
 mod retry;
-mod stop;
-mod watch;
+mod rollback;
+mod run;
+mod state;
 
-pub use chosen_ports::chosen_ports;
+pub use assigned_ports::assigned_ports;
+pub use cancellation::Cancellation;
 pub use dependents::dependents;
 pub use error::RecreateError;
-pub use forward::{Done, recreate};
-pub use interrupted::{is_done, own_name, refuse_last_copy};
-pub use kept::removable;
+pub use files_outside_volumes::files_outside_volumes;
+pub use interrupted::{is_done, original_name, refuse_last_copy};
 pub use names::{InFlight, Next, kept_name, parse_kept};
+pub use old_versions::removable;
 pub use operations::{connect_missing, create, ensure_restart_policy, restart_policy, restarts};
-pub use own_files::own_files;
 pub use owner::check_owner;
 pub use plan::Plan;
-pub use recover::{Ending, Leftover, ending, leftovers, recover};
-pub use stop::Stop;
+pub use recover::{Leftover, Resolution, leftovers, recover, resolution};
+pub use run::{Recreated, recreate};

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 use super::RecreateError;
 use super::operations::restart_policy;
-use crate::inspect::{Request, Source, typed_command};
+use crate::inspect::{Request, Source, one_line_command};
 
 /// The data needed to restore a container with `--rm` after it has stopped.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Vanishing {
+pub struct AutoRemoved {
     /// Refers to the container's volumes by name.
     pub request: Request,
     /// The equivalent command, which the user can run if the rollback fails.
@@ -27,7 +27,7 @@ pub struct Plan {
     pub request: Request,
     /// Set if the old container is running with `--rm`, so that stopping it removes it and its
     /// anonymous volumes.
-    pub vanishing: Option<Vanishing>,
+    pub auto_removed: Option<AutoRemoved>,
     /// Whether the old container is running.
     pub up: bool,
     /// Whether to start the new container.
@@ -66,7 +66,7 @@ impl Plan {
         };
         let name = text("/Name").trim_start_matches('/').to_owned();
         if flag("/State/Paused") {
-            return Err(RecreateError::Unfit {
+            return Err(RecreateError::Refused {
                 why: "it is paused".to_owned(),
                 hint: format!("unpause it first with `docker unpause {name}`"),
                 name,
@@ -74,21 +74,21 @@ impl Plan {
         }
         let (policy, retries) = restart_policy(&old.container);
         let up = flag("/State/Running") || flag("/State/Restarting");
-        let vanishing = (flag("/HostConfig/AutoRemove") && up).then(|| {
+        let auto_removed = (flag("/HostConfig/AutoRemove") && up).then(|| {
             let mut request = Request::from_source(old);
             request.keep_volumes();
-            let command = typed_command(&request, &old.engine);
-            Vanishing { request, command }
+            let command = one_line_command(&request, &old.engine);
+            AutoRemoved { request, command }
         });
         Ok(Self {
             old_id: text("/Id"),
             name,
             request,
-            vanishing,
+            auto_removed,
             up,
             start: up,
             policy: (policy.to_owned(), retries),
-            all_networks: old.engine.speaks(1, 44),
+            all_networks: old.engine.supports_api(1, 44),
             podman: old.engine.podman,
             fresh_volumes: false,
             healthy_within: None,
@@ -113,7 +113,7 @@ impl Plan {
 }
 
 /// Disables the restart policy, so that an engine restart cannot start the container too early.
-pub(super) fn dormant(request: &Request) -> Request {
+pub(super) fn without_restart(request: &Request) -> Request {
     let mut request = request.clone();
     let policy = json!({ "Name": "no", "MaximumRetryCount": 0 });
     request
@@ -141,7 +141,7 @@ mod tests {
             ..Source::default()
         };
         let plan = |source: &Source| Plan::new(source, Request::from_source(source));
-        let command = plan(&with(true, true))?.vanishing.map(|it| it.command);
+        let command = plan(&with(true, true))?.auto_removed.map(|it| it.command);
         let command = command.unwrap_or_default();
         // The command detaches even though the container ran in the foreground.
         assert!(
@@ -152,8 +152,8 @@ mod tests {
             command.contains(&format!("--volume {volume}:/data ")),
             "{command}"
         );
-        assert_eq!(plan(&with(true, false))?.vanishing, None);
-        assert_eq!(plan(&with(false, true))?.vanishing, None);
+        assert_eq!(plan(&with(true, false))?.auto_removed, None);
+        assert_eq!(plan(&with(false, true))?.auto_removed, None);
         Ok(())
     }
 }

@@ -8,13 +8,13 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::RecreateError;
-use super::life::{Life, has_policy, id_of, if_there, life};
 use super::names::{
     AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, parse_in_flight, parse_next,
 };
 use super::operations::{ensure_restart_policy, restarts};
-use super::put_back::put_back;
-use super::retry::patiently;
+use super::retry::retry_transient;
+use super::rollback::rollback;
+use super::state::{RunState, has_policy, id_of, if_exists, run_state};
 
 /// A container that an interrupted run left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,16 +37,16 @@ impl Leftover {
 
 /// How to finish an interrupted run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum Resolution {
     /// No replacement is running, so the old container is restored.
-    Back,
+    RollBack,
     /// A replacement is running and stays. The old container is kept as after a normal run.
-    Forward,
+    Complete,
 }
 
 /// Lists what interrupted runs left behind for the container `name`.
 pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, EngineError> {
-    Ok(left_for(&every_container(engine).await?, name))
+    Ok(leftovers_in(&every_container(engine).await?, name))
 }
 
 async fn every_container(engine: &Engine) -> Result<Vec<Value>, EngineError> {
@@ -57,7 +57,7 @@ async fn every_container(engine: &Engine) -> Result<Vec<Value>, EngineError> {
     engine.list_containers(&filter).await
 }
 
-fn left_for(list: &[Value], name: &str) -> Vec<Leftover> {
+fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     let mut found = Vec::new();
     for (own, state) in list.iter().flat_map(names_of) {
         if let Some(old) = parse_in_flight(own).filter(|old| old.name == name) {
@@ -83,17 +83,17 @@ fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
 
 /// Removes the unstarted containers that the engine finished creating after a run on this machine
 /// was killed. Other machines' containers are left alone.
-pub(super) async fn sweep(engine: &Engine, done: &InFlight) {
+pub(super) async fn remove_orphans(engine: &Engine, done: &InFlight) {
     let Ok(list) = every_container(engine).await else {
         return;
     };
-    for name in made_late(&list, done) {
+    for name in orphans(&list, done) {
         // The next run retries a failed removal.
         let _ = engine.remove_container(&name, false, false).await;
     }
 }
 
-fn made_late(list: &[Value], done: &InFlight) -> Vec<String> {
+fn orphans(list: &[Value], done: &InFlight) -> Vec<String> {
     let is_ours = |name: &str, by: &str| name == done.name && by == done.by;
     let is_late = |own: &str| {
         parse_next(own).is_some_and(|next| is_ours(&next.name, &next.by))
@@ -109,7 +109,7 @@ fn made_late(list: &[Value], done: &InFlight) -> Vec<String> {
 
 /// The current inspect data of the containers of an interrupted run.
 #[derive(Debug, Default)]
-struct Seen {
+struct Observed {
     /// The old container under its temporary name, or its copy if it had `--rm`.
     old: Option<Value>,
     /// The new container, under any name.
@@ -120,7 +120,7 @@ struct Seen {
 
 /// A reason why the user must choose which container to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doubt {
+enum Ambiguity {
     /// Both the old container and a replacement are running.
     BothRun,
     /// The container with the original name has stopped, or someone else created it.
@@ -130,53 +130,55 @@ enum Doubt {
 }
 
 /// Decides how to finish an interrupted run, and refuses if the user must choose.
-pub async fn ending(engine: &Engine, old: &InFlight) -> Result<Ending, RecreateError> {
+pub async fn resolution(engine: &Engine, old: &InFlight) -> Result<Resolution, RecreateError> {
     let in_flight = in_flight_name(old);
-    let seen = Seen {
-        old: if_there(engine.inspect_container(&in_flight).await)?,
-        new: if_there(engine.inspect_container(&old.new_id).await)?,
-        holder: if_there(engine.inspect_named(&old.name).await)?,
+    let seen = Observed {
+        old: if_exists(engine.inspect_container(&in_flight).await)?,
+        new: if_exists(engine.inspect_container(&old.new_id).await)?,
+        holder: if_exists(engine.inspect_named(&old.name).await)?,
     };
-    judge(old, &seen).map_err(|doubt| refusal(old, doubt))
+    decide(old, &seen).map_err(|ambiguity| refusal(old, ambiguity))
 }
 
 /// Decides from the containers' states, because their names do not show what has run since.
-fn judge(old: &InFlight, seen: &Seen) -> Result<Ending, Doubt> {
+fn decide(old: &InFlight, seen: &Observed) -> Result<Resolution, Ambiguity> {
     let auto_remove = old.policy == AUTO_REMOVE;
-    let runs = |one: Option<&Value>| one.is_some_and(|one| life(one) == Life::Runs);
+    let runs = |one: Option<&Value>| one.is_some_and(|one| run_state(one) == RunState::Running);
     let copy = seen.old.as_ref().filter(|_| auto_remove);
-    if copy.is_some_and(|copy| life(copy) != Life::Unused) {
-        return Err(Doubt::CopyRan);
+    if copy.is_some_and(|copy| run_state(copy) != RunState::Unused) {
+        return Err(Ambiguity::CopyRan);
     }
     let is_new = |one: &Value| id_of(one).starts_with(&old.new_id);
     // Only the original container is older than its copy.
-    let is_old = |one: &Value| copy.is_some_and(|copy| made_at(one) < made_at(copy));
+    let is_old = |one: &Value| copy.is_some_and(|copy| created_at(one) < created_at(copy));
     let holder = seen.holder.as_ref();
     let holder = holder.filter(|holder| is_new(holder) || !is_old(holder));
     if runs(seen.new.as_ref()) || runs(holder) {
         return if runs(seen.old.as_ref()) {
-            Err(Doubt::BothRun)
+            Err(Ambiguity::BothRun)
         } else {
-            Ok(Ending::Forward)
+            Ok(Resolution::Complete)
         };
     }
     match holder {
-        None => Ok(Ending::Back),
+        None => Ok(Resolution::RollBack),
         // This is the new container, or an unfinished rollback of a container with `--rm`.
-        Some(one) if life(one) == Life::Unused && (auto_remove || is_new(one)) => Ok(Ending::Back),
-        Some(_) => Err(Doubt::Down),
+        Some(one) if run_state(one) == RunState::Unused && (auto_remove || is_new(one)) => {
+            Ok(Resolution::RollBack)
+        }
+        Some(_) => Err(Ambiguity::Down),
     }
 }
 
-fn made_at(container: &Value) -> Option<Timestamp> {
+fn created_at(container: &Value) -> Option<Timestamp> {
     container.get("Created")?.as_str()?.parse().ok()
 }
 
-fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
+fn refusal(old: &InFlight, ambiguity: Ambiguity) -> RecreateError {
     let name = old.name.clone();
     let (aside, kept) = (in_flight_name(old), kept_name(&old.name, &old.time));
-    let (why, hint) = match doubt {
-        Doubt::BothRun => (
+    let (why, hint) = match ambiguity {
+        Ambiguity::BothRun => (
             format!(
                 "an earlier run was interrupted, and both the old container \"{aside}\" and its replacement are running"
             ),
@@ -184,7 +186,7 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
                 "to keep the new one: `docker stop {aside}`; to restore the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
-        Doubt::Down => (
+        Ambiguity::Down => (
             format!(
                 "an earlier run was interrupted, and container \"{name}\" is stopped; choose between it and the old container \"{aside}\""
             ),
@@ -192,7 +194,7 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
                 "to keep \"{name}\": `docker start {name}`; to restore the old one: `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
-        Doubt::CopyRan => (
+        Ambiguity::CopyRan => (
             format!(
                 "an earlier run was interrupted, and someone has since started its copy of the old container, \"{aside}\""
             ),
@@ -201,22 +203,24 @@ fn refusal(old: &InFlight, doubt: Doubt) -> RecreateError {
             ),
         ),
     };
-    RecreateError::Unfit { name, why, hint }
+    RecreateError::Refused { name, why, hint }
 }
 
 /// Completes or rolls back interrupted runs. Never removes a container that has run.
 pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), RecreateError> {
     for leftover in leftovers {
         match leftover {
-            Leftover::InFlight(old) => match ending(engine, old).await? {
-                Ending::Back => put_back(engine, old, None).await?,
-                Ending::Forward => patiently(async || go_forward(engine, old).await).await?,
+            Leftover::InFlight(old) => match resolution(engine, old).await? {
+                Resolution::RollBack => rollback(engine, old, None).await?,
+                Resolution::Complete => {
+                    retry_transient(async || complete(engine, old).await).await?
+                }
             },
             Leftover::Unused(next) => {
                 let removed = engine
                     .remove_container(&next_name(next), false, false)
                     .await;
-                if_there(removed)?;
+                if_exists(removed)?;
             }
         }
     }
@@ -224,18 +228,18 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
 }
 
 /// Performs the remaining steps: sets both restart policies and renames the old container.
-async fn go_forward(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
-    let new = if_there(engine.inspect_container(&old.new_id).await)?;
+async fn complete(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
     if old.policy != AUTO_REMOVE
         && restarts(&old.policy)
-        && new.is_some_and(|new| life(&new) == Life::Runs && has_policy(&new, "no", 0))
+        && new.is_some_and(|new| run_state(&new) == RunState::Running && has_policy(&new, "no", 0))
     {
         engine
             .set_restart_policy(&old.new_id, &old.policy, old.retries)
             .await?;
     }
     let in_flight = in_flight_name(old);
-    let Some(aside) = if_there(engine.inspect_container(&in_flight).await)? else {
+    let Some(aside) = if_exists(engine.inspect_container(&in_flight).await)? else {
         return Ok(());
     };
     ensure_restart_policy(engine, &aside, ("no", 0)).await?;
@@ -294,105 +298,105 @@ mod tests {
                 one(OLD, "running", 0),
                 one(NEW, "created", 1),
                 None,
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
             (
                 one(OLD, "exited", 0),
                 one(NEW, "created", 1),
                 one(NEW, "created", 1),
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
-            (one(OLD, "exited", 0), None, None, Ok(Ending::Back)),
+            (one(OLD, "exited", 0), None, None, Ok(Resolution::RollBack)),
             // The run was killed later, so the new container may have served for weeks.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "running", 1),
                 one(NEW, "running", 1),
-                Ok(Ending::Forward),
+                Ok(Resolution::Complete),
             ),
             // The new container has a different name.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "running", 1),
                 None,
-                Ok(Ending::Forward),
+                Ok(Resolution::Complete),
             ),
             (
                 one(OLD, "exited", 0),
                 one(NEW, "exited", 1),
                 one(NEW, "exited", 1),
-                Err(Doubt::Down),
+                Err(Ambiguity::Down),
             ),
             // The user renamed the new container.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "exited", 1),
                 None,
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
             (
                 one(OLD, "running", 0),
                 one(NEW, "running", 1),
                 one(NEW, "running", 1),
-                Err(Doubt::BothRun),
+                Err(Ambiguity::BothRun),
             ),
             // The user created another container.
             (
                 one(OLD, "exited", 0),
                 one(NEW, "created", 1),
                 one(OTHER, "running", 2),
-                Ok(Ending::Forward),
+                Ok(Resolution::Complete),
             ),
             (
                 one(OLD, "exited", 0),
                 one(NEW, "created", 1),
                 one(OTHER, "created", 2),
-                Err(Doubt::Down),
+                Err(Ambiguity::Down),
             ),
         ] {
-            let seen = Seen { old, new, holder };
-            assert_eq!(judge(&always, &seen), ending, "{seen:?}");
+            let seen = Observed { old, new, holder };
+            assert_eq!(decide(&always, &seen), ending, "{seen:?}");
         }
-        let vanishing = in_flight(AUTO_REMOVE);
+        let auto_removed = in_flight(AUTO_REMOVE);
         for (old, new, holder, ending) in [
             // The original container still exists beside its copy.
             (
                 one(OLD, "created", 2),
                 one(NEW, "created", 1),
                 one(OTHER, "running", 0),
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
-            (one(OLD, "created", 2), None, None, Ok(Ending::Back)),
+            (one(OLD, "created", 2), None, None, Ok(Resolution::RollBack)),
             // A rollback was killed.
             (
                 one(OLD, "created", 2),
                 None,
                 one(OTHER, "created", 3),
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
             (
                 one(OLD, "created", 2),
                 one(NEW, "created", 1),
                 one(NEW, "created", 1),
-                Ok(Ending::Back),
+                Ok(Resolution::RollBack),
             ),
             (
                 one(OLD, "created", 2),
                 one(NEW, "running", 1),
                 one(NEW, "running", 1),
-                Ok(Ending::Forward),
+                Ok(Resolution::Complete),
             ),
-            (one(OLD, "exited", 2), None, None, Err(Doubt::CopyRan)),
+            (one(OLD, "exited", 2), None, None, Err(Ambiguity::CopyRan)),
         ] {
-            let seen = Seen { old, new, holder };
-            assert_eq!(judge(&vanishing, &seen), ending, "{seen:?}");
+            let seen = Observed { old, new, holder };
+            assert_eq!(decide(&auto_removed, &seen), ending, "{seen:?}");
         }
     }
 
     #[test]
     fn a_doubt_is_a_refusal_that_names_both_ways() {
         use base::error::{Explain as _, Kind};
-        let error = refusal(&in_flight("no"), Doubt::Down);
+        let error = refusal(&in_flight("no"), Ambiguity::Down);
         assert_eq!(error.kind(), Kind::Refused);
         let hint = error.hint().unwrap_or_default();
         // The hint must not rename the old container, whose name records the restart policy.
@@ -420,16 +424,16 @@ mod tests {
             ),
         ];
         assert_eq!(
-            made_late(&list, &in_flight("no")),
+            orphans(&list, &in_flight("no")),
             [
                 "web-next-20261122T100000Z.89abcdef",
                 "web-before-20261122T100000Z.rm.0.up.0123456789ab.89abcdef"
             ]
         );
-        let left = left_for(&list, "web");
+        let left = leftovers_in(&list, "web");
         let unused = left.iter().filter(|one| matches!(one, Leftover::Unused(_)));
         assert_eq!((left.len(), unused.count()), (4, 2), "{left:?}");
-        assert!(left_for(&list, "we").is_empty());
+        assert!(leftovers_in(&list, "we").is_empty());
     }
 
     #[test]

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use docker_client::EngineError;
 
 /// How long to wait for an engine to restart.
-const PATIENCE: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(300);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Returns whether the call failed in transport, so that a retry may succeed.
-pub(super) fn is_passing(error: &EngineError) -> bool {
+pub(super) fn is_transient(error: &EngineError) -> bool {
     matches!(
         error,
         EngineError::SocketMissing { .. }
@@ -22,14 +22,14 @@ pub(super) fn is_passing(error: &EngineError) -> bool {
 }
 
 /// Retries an idempotent call until the engine responds.
-pub(super) async fn patiently<T>(
+pub(super) async fn retry_transient<T>(
     mut call: impl AsyncFnMut() -> Result<T, EngineError>,
 ) -> Result<T, EngineError> {
     let start = Instant::now();
     loop {
         match call().await {
-            Err(error) if is_passing(&error) && start.elapsed() < PATIENCE => {
-                tokio::time::sleep(PAUSE).await;
+            Err(error) if is_transient(&error) && start.elapsed() < RETRY_TIMEOUT => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             other => return other,
         }

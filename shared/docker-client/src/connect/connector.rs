@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::stream::{Stream, TunnelStream, translate};
+use super::stream::{Stream, TunnelStream, connect_error};
 use super::{named_pipe, ssh, tcp, tls, unix};
 use crate::{DockerHost, Endpoint, EngineError};
 
@@ -21,22 +21,22 @@ pub(crate) struct Connector(Arc<Inner>);
 struct Inner {
     name: String,
     transport: Transport,
-    allowed: Duration,
+    connect_timeout: Duration,
     /// The number of connection attempts in progress.
-    making: watch::Sender<usize>,
+    pending: watch::Sender<usize>,
 }
 
 /// Counts a connection attempt as pending until it is dropped.
-struct Making<'a>(&'a watch::Sender<usize>);
+struct PendingConnection<'a>(&'a watch::Sender<usize>);
 
-impl<'a> Making<'a> {
-    fn begin(making: &'a watch::Sender<usize>) -> Self {
-        making.send_modify(|count| *count += 1);
-        Self(making)
+impl<'a> PendingConnection<'a> {
+    fn begin(pending: &'a watch::Sender<usize>) -> Self {
+        pending.send_modify(|count| *count += 1);
+        Self(pending)
     }
 }
 
-impl Drop for Making<'_> {
+impl Drop for PendingConnection<'_> {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }
@@ -57,11 +57,11 @@ type Tunnel =
 /// Carries an [`EngineError`] through hyper, which requires a boxable error.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Fault(pub EngineError);
+pub(crate) struct TransportError(pub EngineError);
 
 impl Connector {
     /// Validates the endpoint without connecting to it.
-    pub(crate) fn new(endpoint: &Endpoint, allowed: Duration) -> Result<Self, EngineError> {
+    pub(crate) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
         let name = endpoint.host.to_string();
         let transport = match &endpoint.host {
             DockerHost::Unix { path } => Transport::Unix(unix::Unix::new(path)),
@@ -85,23 +85,23 @@ impl Connector {
                 host,
                 *port,
                 path.as_deref(),
-                allowed,
+                connect_timeout,
             )),
         };
         Ok(Self(Arc::new(Inner {
             name,
             transport,
-            allowed,
-            making: watch::Sender::new(0),
+            connect_timeout,
+            pending: watch::Sender::new(0),
         })))
     }
 
-    pub(crate) fn through(name: String, tunnel: Tunnel, allowed: Duration) -> Self {
+    pub(crate) fn through(name: String, tunnel: Tunnel, connect_timeout: Duration) -> Self {
         Self(Arc::new(Inner {
             name,
             transport: Transport::Tunnel(tunnel),
-            allowed,
-            making: watch::Sender::new(0),
+            connect_timeout,
+            pending: watch::Sender::new(0),
         }))
     }
 
@@ -109,21 +109,21 @@ impl Connector {
         &self.0.name
     }
 
-    pub(crate) fn allowed(&self) -> Duration {
-        self.0.allowed
+    pub(crate) fn connect_timeout(&self) -> Duration {
+        self.0.connect_timeout
     }
 
     /// Sleeps for `time`, not counting the time spent connecting, which has its own timeout. On a
     /// busy node, an ssh login takes longer than the timeout of most calls.
-    pub(crate) async fn spent(&self, time: Duration) {
-        let mut making = self.0.making.subscribe();
+    pub(crate) async fn sleep_excluding_connects(&self, time: Duration) {
+        let mut pending = self.0.pending.subscribe();
         let counted = async {
             let mut left = time;
             loop {
                 // The channel cannot close, because `self` holds the sender.
-                drop(making.wait_for(|count| *count == 0).await);
+                drop(pending.wait_for(|count| *count == 0).await);
                 let began = Instant::now();
-                let next = making.wait_for(|count| *count > 0);
+                let next = pending.wait_for(|count| *count > 0);
                 let is_over = timeout(left, next).await.is_err();
                 if is_over {
                     return;
@@ -132,11 +132,11 @@ impl Connector {
             }
         };
         // Other calls' connection attempts also pause the clock, so limit the total.
-        let _ = timeout(time + self.0.allowed, counted).await;
+        let _ = timeout(time + self.0.connect_timeout, counted).await;
     }
 
     async fn connect(self) -> Result<Stream, EngineError> {
-        let _making = Making::begin(&self.0.making);
+        let _pending = PendingConnection::begin(&self.0.pending);
         let name = self.0.name.clone();
         let work = async {
             match &self.0.transport {
@@ -148,15 +148,15 @@ impl Connector {
                 Transport::Tunnel(open) => open()
                     .await
                     .map(Stream::new)
-                    .map_err(|error| translate(&self.0.name, &error)),
+                    .map_err(|error| connect_error(&self.0.name, &error)),
             }
         };
-        match timeout(self.0.allowed, work).await {
+        match timeout(self.0.connect_timeout, work).await {
             Ok(result) => result,
             Err(_) => Err(EngineError::TimedOut {
                 host: name,
                 what: "connecting".to_owned(),
-                seconds: self.0.allowed.as_secs(),
+                seconds: self.0.connect_timeout.as_secs(),
             }),
         }
     }
@@ -164,16 +164,16 @@ impl Connector {
 
 impl tower::Service<http::Uri> for Connector {
     type Response = Stream;
-    type Error = Fault;
-    type Future = Pin<Box<dyn Future<Output = Result<Stream, Fault>> + Send>>;
+    type Error = TransportError;
+    type Future = Pin<Box<dyn Future<Output = Result<Stream, TransportError>> + Send>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, _: http::Uri) -> Self::Future {
         let this = self.clone();
-        Box::pin(async move { this.connect().await.map_err(Fault) })
+        Box::pin(async move { this.connect().await.map_err(TransportError) })
     }
 }
 
@@ -191,15 +191,15 @@ mod tests {
         let (login, call) = (Duration::from_millis(120), Duration::from_millis(40));
         let began = Instant::now();
         let work = async {
-            let making = Making::begin(&connector.0.making);
+            let pending = PendingConnection::begin(&connector.0.pending);
             tokio::time::sleep(login).await;
-            drop(making);
+            drop(pending);
             std::future::pending::<()>().await;
         };
         tokio::select! {
             biased;
             () = work => {}
-            () = connector.spent(call) => {}
+            () = connector.sleep_excluding_connects(call) => {}
         }
         assert!(began.elapsed() >= login + call, "{:?}", began.elapsed());
     }

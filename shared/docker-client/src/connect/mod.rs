@@ -3,7 +3,7 @@
 //! Byte streams to an engine, one file per transport.
 
 mod connector;
-#[cfg_attr(not(windows), path = "named_pipe_elsewhere.rs")]
+#[cfg_attr(not(windows), path = "named_pipe_unsupported.rs")]
 mod named_pipe;
 mod ssh;
 mod stream;
@@ -11,5 +11,5 @@ mod tcp;
 mod tls;
 mod unix;
 
-pub(super) use connector::{Connector, Fault};
+pub(super) use connector::{Connector, TransportError};
 pub use stream::TunnelStream;

@@ -31,7 +31,7 @@ impl NamedPipe {
                 Err(error) if error.raw_os_error() == Some(BUSY) => {
                     tokio::time::sleep(PAUSE).await;
                 }
-                Err(error) => return Err(super::stream::translate(name, &error)),
+                Err(error) => return Err(super::stream::connect_error(name, &error)),
             }
         }
     }

@@ -3,10 +3,10 @@
 //! The ssh transport. Like the docker CLI, it runs `docker system dial-stdio` on the remote host.
 //! All connections to an engine share one ssh session.
 
-#[cfg(not(unix))]
-pub(super) use elsewhere::Ssh;
 #[cfg(unix)]
 pub(super) use on_unix::Ssh;
+#[cfg(not(unix))]
+pub(super) use unsupported::Ssh;
 
 #[cfg(unix)]
 mod on_unix {
@@ -37,7 +37,7 @@ mod on_unix {
         host: String,
         port: Option<u16>,
         path: Option<String>,
-        allowed: Duration,
+        connect_timeout: Duration,
         session: Mutex<Option<Arc<Session>>>,
     }
 
@@ -47,14 +47,14 @@ mod on_unix {
             host: &str,
             port: Option<u16>,
             path: Option<&str>,
-            allowed: Duration,
+            connect_timeout: Duration,
         ) -> Self {
             Self {
                 user: user.map(str::to_owned),
                 host: host.to_owned(),
                 port,
                 path: path.map(str::to_owned),
-                allowed,
+                connect_timeout,
                 session: Mutex::new(None),
             }
         }
@@ -84,22 +84,22 @@ mod on_unix {
                     stderr: "cannot open pipes to ssh".to_owned(),
                 });
             };
-            let complaint = tokio::spawn(async move {
+            let stderr_text = tokio::spawn(async move {
                 let mut text = String::new();
                 let _ = stderr.take(4096).read_to_string(&mut text).await;
                 text
             });
-            let mut far_end = DialStdio {
+            let mut remote = DialStdio {
                 stdin,
                 stdout,
                 _child: child,
             };
-            let answer = greet(&mut far_end).await.unwrap_or_default();
-            if answer.starts_with(b"HTTP/") && answer.ends_with(END) {
-                return Ok(Stream::new(far_end));
+            let answer = ping(&mut remote).await.unwrap_or_default();
+            if answer.starts_with(b"HTTP/") && answer.ends_with(END_OF_HEADERS) {
+                return Ok(Stream::new(remote));
             }
-            let said = if answer.is_empty() {
-                complaint.await.unwrap_or_default()
+            let message = if answer.is_empty() {
+                stderr_text.await.unwrap_or_default()
             } else {
                 // Such output usually comes from a shell's start-up file.
                 let text = String::from_utf8_lossy(&answer);
@@ -108,7 +108,7 @@ mod on_unix {
             };
             Err(EngineError::Ssh {
                 host: name.to_owned(),
-                stderr: one_line(&said),
+                stderr: one_line(&message),
             })
         }
 
@@ -124,7 +124,7 @@ mod on_unix {
             builder
                 .known_hosts_check(KnownHosts::Strict)
                 // ssh takes whole seconds, and zero would disable the timeout.
-                .connect_timeout(self.allowed.max(Duration::from_secs(1)))
+                .connect_timeout(self.connect_timeout.max(Duration::from_secs(1)))
                 .server_alive_interval(ALIVE_INTERVAL);
             if let Some(idle) = NonZeroUsize::new(MASTER_IDLE_SECONDS) {
                 builder.control_persist(ControlPersist::IdleFor(idle));
@@ -135,11 +135,11 @@ mod on_unix {
             if let Some(port) = self.port {
                 builder.port(port);
             }
-            let folder = builder
+            let directory = builder
                 .launch_master(&self.host)
                 .await
                 .map_err(|error| failed(name, &error))?;
-            let session = Arc::new(Session::new_process_mux(folder));
+            let session = Arc::new(Session::new_process_mux(directory));
             *slot = Some(Arc::clone(&session));
             Ok(session)
         }
@@ -171,20 +171,20 @@ mod on_unix {
     }
 
     /// A HEAD response never has a body, so it ends with its headers.
-    const END: &[u8] = b"\r\n\r\n";
-    const LONGEST: usize = 16 * 1024;
+    const END_OF_HEADERS: &[u8] = b"\r\n\r\n";
+    const MAX_HEADER_BYTES: usize = 16 * 1024;
 
     /// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a
     /// busy node, and that time must count towards the connection timeout instead of the first
     /// call.
-    async fn greet(far_end: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
-        far_end
+    async fn ping(remote: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
+        remote
             .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
             .await?;
-        far_end.flush().await?;
+        remote.flush().await?;
         let mut answer = Vec::new();
-        while !answer.ends_with(END) && answer.len() < LONGEST {
-            if far_end.read_buf(&mut answer).await? == 0 {
+        while !answer.ends_with(END_OF_HEADERS) && answer.len() < MAX_HEADER_BYTES {
+            if remote.read_buf(&mut answer).await? == 0 {
                 break;
             }
         }
@@ -235,7 +235,7 @@ mod on_unix {
             let (mut near, mut far) = tokio::io::duplex(64);
             let engine = async {
                 let mut asked = Vec::new();
-                while !asked.ends_with(END) {
+                while !asked.ends_with(END_OF_HEADERS) {
                     far.read_buf(&mut asked).await.unwrap();
                 }
                 assert!(asked.starts_with(b"HEAD /_ping "));
@@ -244,20 +244,20 @@ mod on_unix {
                     .unwrap();
                 far
             };
-            let (answer, mut far) = tokio::join!(greet(&mut near), engine);
+            let (answer, mut far) = tokio::join!(ping(&mut near), engine);
             assert!(answer.unwrap().ends_with(b"Server: x\r\n\r\n"));
             far.write_all(b"next").await.unwrap();
             let mut next = [0; 4];
             near.read_exact(&mut next).await.unwrap();
             assert_eq!(&next, b"next");
             drop(far);
-            assert!(greet(&mut near).await.is_err());
+            assert!(ping(&mut near).await.is_err());
         }
     }
 }
 
 #[cfg(not(unix))]
-mod elsewhere {
+mod unsupported {
     use crate::EngineError;
     use crate::connect::stream::Stream;
 

@@ -58,7 +58,7 @@ impl hyper::rt::Write for Stream {
 }
 
 /// Classifies an I/O error from a connection attempt.
-pub(super) fn translate(name: &str, error: &std::io::Error) -> EngineError {
+pub(super) fn connect_error(name: &str, error: &std::io::Error) -> EngineError {
     use std::io::ErrorKind;
     let host = name.to_owned();
     match error.kind() {

@@ -21,7 +21,7 @@ impl Tcp {
         let stream = TcpStream::connect((self.host.as_str(), self.port))
             .await
             .map_err(|error| {
-                match super::stream::translate(name, &error) {
+                match super::stream::connect_error(name, &error) {
                     // Here `NotFound` means that the host name did not resolve.
                     EngineError::SocketMissing { host } => EngineError::Connection {
                         host,

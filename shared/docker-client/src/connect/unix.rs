@@ -20,7 +20,7 @@ impl Unix {
     pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
         match tokio::net::UnixStream::connect(&self.path).await {
             Ok(stream) => Ok(Stream::new(stream)),
-            Err(error) => Err(super::stream::translate(name, &error)),
+            Err(error) => Err(super::stream::connect_error(name, &error)),
         }
     }
 

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use base::error::{Explain, Kind};
-use cli::system::{Lock, make_private_folder, private_file, private_program, sync_folder};
+use cli::system::{Lock, create_private_dir, private_executable, private_file, sync_dir};
 use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
 
@@ -84,7 +84,7 @@ impl Journal {
     /// Creates the directory with mode 0700 if the run is new.
     pub fn open(runs: &Path, run: &str) -> Result<Self, JournalError> {
         let directory = runs.join(run);
-        make_private_folder(&directory).map_err(io_error(&directory, "written"))?;
+        create_private_dir(&directory).map_err(io_error(&directory, "written"))?;
         let path = directory.join(JOURNAL);
         let file = private_file()
             .append(true)
@@ -143,12 +143,12 @@ impl Journal {
         self.keep(
             RESCUE_BEFORE,
             saved.rescue_before.as_bytes(),
-            private_program(),
+            private_executable(),
         )?;
         self.keep(
             RESCUE_AFTER,
             saved.rescue_after.as_bytes(),
-            private_program(),
+            private_executable(),
         )?;
         sync(&self.directory)
     }
@@ -245,5 +245,5 @@ pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T
 }
 
 fn sync(directory: &Path) -> Result<(), JournalError> {
-    sync_folder(directory).map_err(io_error(directory, "written"))
+    sync_dir(directory).map_err(io_error(directory, "written"))
 }

@@ -33,21 +33,21 @@ impl Arguments {
     }
 
     /// Splits the arguments into commands at each `--`.
-    pub fn commands(self) -> impl Iterator<Item = Words> {
+    pub fn commands(self) -> impl Iterator<Item = Command> {
         self.words
             .split(|word| text(*word) == c"--")
-            .map(|words| Words { words })
+            .map(|words| Command { words })
             .filter(|words| !words.words.is_empty())
     }
 }
 
 /// One command: its name and arguments.
 #[derive(Clone, Copy)]
-pub struct Words {
+pub struct Command {
     words: &'static [*const core::ffi::c_char],
 }
 
-impl Words {
+impl Command {
     /// The word at `index`; 0 is the command's name.
     pub fn get(self, index: usize) -> Option<&'static CStr> {
         self.words.get(index).map(|word| text(*word))

@@ -88,7 +88,7 @@ pub fn trim(path: &[u8]) -> &[u8] {
     path.get(..end).unwrap_or(path)
 }
 
-pub fn open_folder(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
+pub fn open_directory(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
     rustix::fs::openat(
         at,
         path,
@@ -99,9 +99,9 @@ pub fn open_folder(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
 
 /// Syncs the parent directory, so that a rename survives a crash.
 pub fn sync_parent(path: &[u8]) -> Result<()> {
-    let folder = Path::new(parent(path))?;
+    let directory = Path::new(parent(path))?;
     let opened = rustix::fs::open(
-        folder.as_c_str(),
+        directory.as_c_str(),
         OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
         Mode::empty(),
     )?;
@@ -118,7 +118,7 @@ pub fn sync(file: impl AsFd) -> Result<()> {
 }
 
 /// Opens a file or directory for reading, and fails if it is a symbolic link.
-pub fn open_plain(path: &CStr) -> Result<OwnedFd> {
+pub fn open_no_follow(path: &CStr) -> Result<OwnedFd> {
     rustix::fs::open(
         path,
         OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
@@ -126,10 +126,10 @@ pub fn open_plain(path: &CStr) -> Result<OwnedFd> {
     )
 }
 
-/// Fills `room` from `offset`. Reads fewer bytes only at the end of the file.
-pub fn read_at(from: impl AsFd, room: &mut [u8], offset: u64) -> Result<usize> {
+/// Fills `chunk` from `offset`. Reads fewer bytes only at the end of the file.
+pub fn read_at(from: impl AsFd, chunk: &mut [u8], offset: u64) -> Result<usize> {
     let mut filled = 0;
-    while let Some(rest) = room.get_mut(filled..).filter(|rest| !rest.is_empty()) {
+    while let Some(rest) = chunk.get_mut(filled..).filter(|rest| !rest.is_empty()) {
         let at = offset + filled as u64;
         match rustix::io::retry_on_intr(|| rustix::io::pread(&from, &mut *rest, at))? {
             0 => break,
@@ -153,7 +153,7 @@ pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> 
 }
 
 /// Renames a file, and fails if the destination exists.
-pub fn rename_new(from: &CStr, to: &CStr) -> Result<()> {
+pub fn rename_no_replace(from: &CStr, to: &CStr) -> Result<()> {
     let here = rustix::fs::CWD;
     match rustix::fs::renameat_with(here, from, here, to, RenameFlags::NOREPLACE) {
         // Old kernels and some file systems (overlay, NFS) have no such flag.

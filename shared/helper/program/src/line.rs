@@ -74,7 +74,7 @@ impl Line {
     }
 
     /// Prints to stderr, for commands whose stdout carries data. The line must fit in the buffer.
-    pub fn print_aside(mut self) {
+    pub fn print_to_stderr(mut self) {
         self.raw(b"}\n");
         // SAFETY: descriptor 2 is never closed by this program.
         let stderr = unsafe { rustix::stdio::stderr() };

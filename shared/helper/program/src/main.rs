@@ -24,7 +24,7 @@ use line::Line;
 /// The version of the output format.
 const PROTOCOL: u64 = 1;
 
-const DONE: i32 = 0;
+const SUCCESS: i32 = 0;
 const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 
@@ -33,12 +33,12 @@ fn run(arguments: Arguments) -> i32 {
     for words in arguments.commands() {
         any = true;
         let code = commands::run(words);
-        if code != DONE {
+        if code != SUCCESS {
             return code;
         }
     }
     if any {
-        DONE
+        SUCCESS
     } else {
         Line::new("usage").number("protocol", PROTOCOL).print();
         USAGE

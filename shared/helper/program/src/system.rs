@@ -28,7 +28,7 @@ pub fn exit(code: i32) -> ! {
 }
 
 /// Returns the child's id in the parent, and `None` in the child.
-pub fn split() -> Result<Option<Pid>, Errno> {
+pub fn fork() -> Result<Option<Pid>, Errno> {
     const SIGCHLD: usize = 17;
     let result: isize;
     // SAFETY: clone without flags is fork. This program has one thread, so the child's copy of
@@ -70,7 +70,7 @@ pub fn split() -> Result<Option<Pid>, Errno> {
 ///
 /// # Safety
 /// `arguments` and `environment` must be NULL-terminated arrays of C strings.
-pub unsafe fn become_program(
+pub unsafe fn execve(
     program: &CStr,
     arguments: *const *const u8,
     environment: *const *const u8,

@@ -3,7 +3,7 @@
 //! Builds the request that re-creates a member's container, as `docker-inspect-run` does, with new etcd
 //! settings.
 
-use containers::inspect::{Request, Source, StartWords, set_start_words, start_words};
+use containers::inspect::{ProcessConfig, Request, Source, process_config, set_process_config};
 use serde_json::Value;
 
 use crate::NewStart;
@@ -54,23 +54,23 @@ fn whole(inspect: &Value) -> Result<(), NotEditable> {
 }
 
 fn edit(source: &mut Source, new: &NewStart) -> Result<(), NotEditable> {
-    let StartWords {
+    let ProcessConfig {
         entrypoint,
         command,
         environment,
-    } = start_words(source);
+    } = process_config(source);
     let mut words = CommandLine {
         entrypoint,
         command,
         environment,
     };
     words.change(new)?;
-    let words = StartWords {
+    let words = ProcessConfig {
         entrypoint: words.entrypoint,
         command: words.command,
         environment: words.environment,
     };
-    set_start_words(source, &words);
+    set_process_config(source, &words);
     Ok(())
 }
 

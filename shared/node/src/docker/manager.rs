@@ -69,7 +69,7 @@ impl MemberManager for DockerNode {
         } else {
             definition::request(&source, new).map_err(|error| self.unexpected(error))?
         };
-        let all_networks = source.engine.speaks(1, 44);
+        let all_networks = source.engine.supports_api(1, 44);
         Ok(MemberDefinition {
             name: self.container.clone(),
             id: process.id.clone(),
@@ -171,7 +171,7 @@ impl MemberManager for DockerNode {
             &self.engine,
             &self.container,
             &request,
-            source.engine.speaks(1, 44),
+            source.engine.supports_api(1, 44),
         )
         .await;
         self.invalidate();

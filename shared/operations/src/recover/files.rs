@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::{Lock, make_private_folder, private_file};
+use cli::system::{Lock, create_private_dir, private_file};
 use cluster::machine::Metadata;
 use diagnosis::model::MemberId;
 use diagnosis::recovery::Database;
@@ -49,7 +49,7 @@ impl CopyDirectory {
             }
         }
         let path = parent.join(format!("{COPIES_PREFIX}{token}"));
-        let lock = make_private_folder(&path).and_then(|()| lock(&path, true));
+        let lock = create_private_dir(&path).and_then(|()| lock(&path, true));
         Ok(Self {
             lock: lock.map_err(local_error(&path))?,
             path,
@@ -139,7 +139,7 @@ impl MemberFiles {
             return Ok(());
         }
         for directory in ["snap", "wal"].map(|name| self.directory.join(name)) {
-            make_private_folder(&directory).map_err(local_error(&directory))?;
+            create_private_dir(&directory).map_err(local_error(&directory))?;
         }
         let mut previous = std::mem::take(&mut self.listing);
         self.read_errors.clear();
@@ -262,7 +262,7 @@ pub(crate) async fn read_history(
     }
     let directory = copies.path.join("log");
     let _ = fs::remove_dir_all(&directory);
-    make_private_folder(&directory).map_err(local_error(&directory))?;
+    create_private_dir(&directory).map_err(local_error(&directory))?;
     for (name, (path, metadata)) in list(workspace).await? {
         let Some(copy) = name.strip_prefix("wal/").map(|name| directory.join(name)) else {
             continue;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
-use cli::system::{free_bytes, make_private_folder, private_file};
+use cli::system::{create_private_dir, free_bytes, private_file};
 use cluster::etcd::EtcdClient;
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Event;
@@ -75,7 +75,7 @@ impl<O: OnCluster> Step<O> for Snapshot {
         let source = candidate.most_advanced();
         let source = source.ok_or_else(|| context.no_survivor())?;
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
-        make_private_folder(&directory).map_err(|error| unwritable(&directory, &error))?;
+        create_private_dir(&directory).map_err(|error| unwritable(&directory, &error))?;
         // The name depends only on the run, so that a file which a killed process left is removed.
         let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
         let _ = fs::remove_file(&partial);

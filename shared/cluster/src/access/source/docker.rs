@@ -118,7 +118,7 @@ pub fn targets(
             ..environment.clone()
         };
         let resolved = resolve(&options, &environment)?;
-        let engine = Engine::connecting_within(&resolved.endpoint, connecting)?;
+        let engine = Engine::with_connect_timeout(&resolved.endpoint, connecting)?;
         let engine = engine.with_deadline(deadline);
         targets.push(EngineTarget {
             node,

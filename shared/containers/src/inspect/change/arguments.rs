@@ -10,14 +10,14 @@ use crate::inspect::json::{at, text, texts};
 use crate::inspect::{InspectError, Source};
 
 /// The entrypoint followed by the command.
-struct Words {
+struct CommandLine {
     words: Vec<String>,
     /// The number of words that belong to the entrypoint.
     entrypoint: usize,
     had_cmd: bool,
 }
 
-fn words_of(source: &Source) -> Words {
+fn words_of(source: &Source) -> CommandLine {
     let config = at(&source.container, "Config");
     let mut words: Vec<String> = texts(at(config, "Entrypoint"))
         .into_iter()
@@ -25,14 +25,14 @@ fn words_of(source: &Source) -> Words {
         .collect();
     let entrypoint = words.len();
     words.extend(texts(at(config, "Cmd")).into_iter().map(str::to_owned));
-    Words {
+    CommandLine {
         words,
         entrypoint,
         had_cmd: !at(config, "Cmd").is_null(),
     }
 }
 
-fn store(source: &mut Source, words: &Words) {
+fn store(source: &mut Source, words: &CommandLine) {
     let (entrypoint, cmd) = words
         .words
         .split_at_checked(words.entrypoint)
@@ -58,7 +58,7 @@ fn store(source: &mut Source, words: &Words) {
 }
 
 /// One occurrence of an argument in the command line.
-struct Found {
+struct Occurrence {
     /// The index of its first word.
     index: usize,
     /// The name with its dashes.
@@ -103,7 +103,7 @@ fn program(words: &[String]) -> usize {
 }
 
 /// Finds every occurrence of `name` between the program and a lone `--`.
-fn find(words: &[String], name: &str) -> Vec<Found> {
+fn find(words: &[String], name: &str) -> Vec<Occurrence> {
     let mut found = Vec::new();
     let before = program(words) + 1;
     let mut rest = words.iter().enumerate().skip(before).peekable();
@@ -118,7 +118,7 @@ fn find(words: &[String], name: &str) -> Vec<Found> {
         match bare.split_once('=') {
             Some((key, value)) if key == name => {
                 let value = Some(value.to_owned());
-                found.push(Found {
+                found.push(Occurrence {
                     index,
                     dashed,
                     separate: false,
@@ -128,7 +128,7 @@ fn find(words: &[String], name: &str) -> Vec<Found> {
             None if bare == name => {
                 let next = rest.peek().map(|(_, next)| (*next).clone());
                 let value = next.filter(|next| is_value(next));
-                found.push(Found {
+                found.push(Occurrence {
                     index,
                     dashed,
                     separate: value.is_some(),
@@ -187,7 +187,7 @@ fn bare(name: &str) -> &str {
     name.trim_start_matches('-')
 }
 
-fn field(words: &Words, index: usize) -> String {
+fn field(words: &CommandLine, index: usize) -> String {
     let part = if index < words.entrypoint {
         "Config.Entrypoint"
     } else {
@@ -196,7 +196,7 @@ fn field(words: &Words, index: usize) -> String {
     part.to_owned()
 }
 
-fn shown(found: &Found) -> String {
+fn format_argument(found: &Occurrence) -> String {
     match (&found.value, found.separate) {
         (None, _) => found.dashed.clone(),
         (Some(value), true) => format!("{} {value}", found.dashed),
@@ -214,7 +214,7 @@ pub(super) fn set(
     let mut changed = Vec::new();
     let found = find_all(source, &words.words, name)?;
     for found in found {
-        let from = shown(&found);
+        let from = format_argument(&found);
         let (slot, word) = if found.separate {
             (found.index + 1, value.to_owned())
         } else {
@@ -262,7 +262,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
             0,
             Changed {
                 field,
-                from: Some(shown(found)),
+                from: Some(format_argument(found)),
                 to: None,
             },
         );
@@ -280,7 +280,11 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
 
 /// Like [`find`], but fails if the argument is inside a shell command, where it would override a
 /// changed variable.
-fn find_all(source: &Source, words: &[String], name: &str) -> Result<Vec<Found>, InspectError> {
+fn find_all(
+    source: &Source,
+    words: &[String],
+    name: &str,
+) -> Result<Vec<Occurrence>, InspectError> {
     let found = find(words, name);
     if found.is_empty() && is_within_a_word(words, name) {
         return Err(no_match(source, name));

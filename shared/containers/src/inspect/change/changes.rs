@@ -44,9 +44,9 @@ pub fn parse_pair(text: &str) -> Result<(String, String), InspectError> {
 /// Validates a container name (moby `daemon/names`), so that an invalid one fails before any
 /// container is stopped.
 pub fn parse_name(text: &str) -> Result<String, InspectError> {
-    let sound = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if begins && text.len() > 1 && text.chars().all(sound) {
+    if begins && text.len() > 1 && text.chars().all(is_valid) {
         return Ok(text.to_owned());
     }
     Err(InspectError::BadChange {

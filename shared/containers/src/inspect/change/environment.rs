@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 
 use super::changed::Changed;
 use crate::inspect::json::at;
-use crate::inspect::merge::{env_asked_for, strings};
+use crate::inspect::merge::{requested_env, strings};
 use crate::inspect::{InspectError, Source};
 
 pub(super) fn key(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(key, _)| key)
 }
 
-pub(super) fn own(source: &Source) -> Vec<String> {
+pub(super) fn container_env(source: &Source) -> Vec<String> {
     strings(at(at(&source.container, "Config"), "Env")).unwrap_or_default()
 }
 
-pub(super) fn of_image(source: &Source) -> Vec<String> {
+pub(super) fn image_env(source: &Source) -> Vec<String> {
     let image = source.image.as_ref();
     image
         .and_then(|image| strings(at(at(image, "Config"), "Env")))
@@ -26,13 +26,15 @@ pub(super) fn of_image(source: &Source) -> Vec<String> {
 
 /// The container's entry for a variable.
 pub(super) fn get(source: &Source, name: &str) -> Option<String> {
-    own(source).into_iter().find(|entry| key(entry) == name)
+    container_env(source)
+        .into_iter()
+        .find(|entry| key(entry) == name)
 }
 
 /// Stores the user's variables followed by the inherited ones, as the engine does.
 fn store(source: &mut Source, asked: Vec<String>) {
     let mut env = asked;
-    for entry in of_image(source) {
+    for entry in image_env(source) {
         if !env.iter().any(|own| key(own) == key(&entry)) {
             env.push(entry);
         }
@@ -49,7 +51,7 @@ fn store(source: &mut Source, asked: Vec<String>) {
 pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
     let from = get(source, name);
     let to = format!("{name}={value}");
-    let (mut asked, _) = env_asked_for(&own(source), &of_image(source));
+    let (mut asked, _) = requested_env(&container_env(source), &image_env(source));
     // Remove duplicates, because programs differ in which one they use.
     let place = asked.iter().position(|entry| key(entry) == name);
     asked.retain(|entry| key(entry) != name);
@@ -72,10 +74,10 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectE
             ),
         });
     };
-    let (mut asked, _) = env_asked_for(&own(source), &of_image(source));
+    let (mut asked, _) = requested_env(&container_env(source), &image_env(source));
     asked.retain(|entry| key(entry) != name);
     // In Docker, a name without a value unsets a variable of the image.
-    let inherited = of_image(source).iter().any(|entry| key(entry) == name);
+    let inherited = image_env(source).iter().any(|entry| key(entry) == name);
     if inherited {
         asked.push(name.to_owned());
     }
@@ -100,14 +102,14 @@ mod tests {
             ..Source::default()
         };
         set(&mut source, "B", "3");
-        assert_eq!(own(&source), ["A=1", "B=3", "PATH=/bin"]);
+        assert_eq!(container_env(&source), ["A=1", "B=3", "PATH=/bin"]);
         unset(&mut source, "A")?;
         unset(&mut source, "B")?;
-        assert_eq!(own(&source), ["B", "PATH=/bin"]);
+        assert_eq!(container_env(&source), ["B", "PATH=/bin"]);
         assert!(unset(&mut source, "C").is_err());
         source.container = json!({"Config": {"Env": ["D=1", "E=1", "D=2", "PATH=/bin", "B=2"]}});
         set(&mut source, "D", "3");
-        assert_eq!(own(&source), ["D=3", "E=1", "PATH=/bin", "B=2"]);
+        assert_eq!(container_env(&source), ["D=3", "E=1", "PATH=/bin", "B=2"]);
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::inspect::json::{at, is_empty, of};
-use crate::inspect::merge::{Words, completed, merged, strings};
+use crate::inspect::merge::{CommandLine, merge_command, merge_env, strings};
 use crate::inspect::{Request, Source};
 
 /// Predicts a container's inspect data on another image, by merging the request with that image as
@@ -44,14 +44,14 @@ fn config_of(asked: &Map<String, Value>, given: &Value) -> Vec<(&'static str, Va
         fields.push((key, Value::Object(both)));
     }
     let list = |value: &Value| strings(value).unwrap_or_default();
-    let environment = completed(&list(of(asked, "Env")), &list(at(given, "Env")));
+    let environment = merge_env(&list(of(asked, "Env")), &list(at(given, "Env")));
     fields.push(("Env", json!(environment)));
-    let words = |entrypoint, cmd| Words {
+    let words = |entrypoint, cmd| CommandLine {
         entrypoint: strings(entrypoint),
         cmd: strings(cmd),
     };
     let own = words(of(asked, "Entrypoint"), of(asked, "Cmd"));
-    let both = merged(&own, &words(at(given, "Entrypoint"), at(given, "Cmd")));
+    let both = merge_command(&own, &words(at(given, "Entrypoint"), at(given, "Cmd")));
     fields.push(("Entrypoint", json!(both.entrypoint)));
     fields.push(("Cmd", json!(both.cmd)));
     fields

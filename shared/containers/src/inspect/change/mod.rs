@@ -7,9 +7,9 @@ mod changed;
 mod changes;
 mod environment;
 mod image;
-mod words;
+mod process;
 
 pub use changed::Changed;
 pub use changes::{Changes, change_request, change_source, parse_name, parse_pair};
 pub use image::with_image;
-pub use words::{StartWords, set_start_words, start_words};
+pub use process::{ProcessConfig, process_config, set_process_config};

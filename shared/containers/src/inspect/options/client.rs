@@ -34,7 +34,7 @@ const ULIMITS: [&str; 15] = [
     "stack",
 ];
 
-pub(super) fn takes_sysctl(name: &str) -> bool {
+pub(super) fn accepts_sysctl(name: &str) -> bool {
     SYSCTLS.contains(&name) || name.starts_with("net.") || name.starts_with("fs.mqueue.")
 }
 
@@ -49,17 +49,17 @@ pub(super) fn interface_sysctl(name: &str) -> Option<String> {
     }
 }
 
-pub(super) fn takes_ulimit(name: &str, soft: i64, hard: i64) -> bool {
+pub(super) fn accepts_ulimit(name: &str, soft: i64, hard: i64) -> bool {
     ULIMITS.contains(&name) && (hard == -1 || (soft != -1 && soft <= hard))
 }
 
 /// docker/cli `opts/opts.go`, `ValidateIPAddress`.
-pub(super) fn takes_address(address: &str) -> bool {
+pub(super) fn accepts_address(address: &str) -> bool {
     address.trim().parse::<IpAddr>().is_ok()
 }
 
 /// docker/cli `cli/command/container/opts.go`: `c 42:* rmw`.
-pub(super) fn takes_device_rule(rule: &str) -> bool {
+pub(super) fn accepts_device_rule(rule: &str) -> bool {
     let number =
         |text: &str| text == "*" || (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()));
     let parts: Vec<&str> = rule.split(' ').collect();
@@ -80,14 +80,14 @@ mod tests {
 
     #[test]
     fn what_the_client_takes() {
-        assert!(takes_sysctl("net.core.somaxconn") && !takes_sysctl("kernel.domainname"));
-        assert!(takes_ulimit("nofile", 1, 2) && takes_ulimit("core", -1, -1));
-        assert!(!takes_ulimit("nofile", 2, 1) && !takes_ulimit("nofile", -1, 1));
-        assert!(!takes_ulimit("weird", 1, 1));
-        assert!(takes_address("fd00::1") && !takes_address("a"));
-        assert!(takes_device_rule("c 42:* rmw") && takes_device_rule("a *:* r"));
+        assert!(accepts_sysctl("net.core.somaxconn") && !accepts_sysctl("kernel.domainname"));
+        assert!(accepts_ulimit("nofile", 1, 2) && accepts_ulimit("core", -1, -1));
+        assert!(!accepts_ulimit("nofile", 2, 1) && !accepts_ulimit("nofile", -1, 1));
+        assert!(!accepts_ulimit("weird", 1, 1));
+        assert!(accepts_address("fd00::1") && !accepts_address("a"));
+        assert!(accepts_device_rule("c 42:* rmw") && accepts_device_rule("a *:* r"));
         for bad in ["", "nonsense", "c 1:2", "c 1 r", "d 1:2 r", "c 1:2 rwmm"] {
-            assert!(!takes_device_rule(bad), "{bad}");
+            assert!(!accepts_device_rule(bad), "{bad}");
         }
     }
 }

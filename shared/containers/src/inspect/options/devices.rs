@@ -22,14 +22,14 @@ pub(super) const FAMILY: Family = Family {
 
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for device in list(view.host("Devices")) {
-        match device_word(device) {
+        match device_value(device) {
             Ok(word) => spec.option("--device", word, "HostConfig.Devices"),
             Err(why) => spec.loss("HostConfig.Devices", why),
         }
     }
     for rule in texts(view.host("DeviceCgroupRules")) {
         let field = "HostConfig.DeviceCgroupRules";
-        if client::takes_device_rule(rule) {
+        if client::accepts_device_rule(rule) {
             spec.option("--device-cgroup-rule", rule, field);
         } else {
             spec.loss(field, format!("docker rejects the rule {rule:?}"));
@@ -46,18 +46,18 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
 }
 
 /// Formats a device for `--device` and Compose, or explains why that is impossible.
-pub(in crate::inspect) fn device_word(device: &Value) -> Result<String, String> {
+pub(in crate::inspect) fn device_value(device: &Value) -> Result<String, String> {
     let host = text(at(device, "PathOnHost"));
     let inside = text(at(device, "PathInContainer"));
     let mode = text(at(device, "CgroupPermissions"));
-    let sound = inside.starts_with('/')
+    let is_valid = inside.starts_with('/')
         && !host.is_empty()
         && !mode.is_empty()
         && !format!("{host}{inside}").contains(':');
     if inside.is_empty() && mode.is_empty() {
         // A Windows device has only a host path.
         Ok(host.to_owned())
-    } else if sound {
+    } else if is_valid {
         // Write all three parts, because docker reads a second part such as "rw" as the mode.
         Ok(format!("{host}:{inside}:{mode}"))
     } else {

@@ -26,7 +26,7 @@ const FAMILIES: &[Family] = &[
 
 /// Fields that have no option and no effect, because they describe the image or the client's
 /// terminal.
-const SILENT: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
+const IGNORED_FIELDS: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
 
 /// Every field that some option prints.
 fn option_fields() -> impl Iterator<Item = &'static str> {
@@ -56,7 +56,7 @@ pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, Stri
         for (key, value) in map {
             let name = format!("{section}.{key}");
             let known = option_fields()
-                .chain(SILENT.iter().copied())
+                .chain(IGNORED_FIELDS.iter().copied())
                 .any(|field| field == name);
             if !known && !is_empty(value) {
                 // An unknown field may hold a secret.

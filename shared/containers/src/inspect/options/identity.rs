@@ -30,7 +30,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--hostname", "Config.Hostname"),
         ("--domainname", "Config.Domainname"),
     ] {
-        if view.says(field) {
+        if view.is_set(field) {
             spec.option(option, text(view.field(field)), field);
         }
     }
@@ -50,7 +50,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             spec,
         );
     }
-    if view.says("HostConfig.ContainerIDFile") {
+    if view.is_set("HostConfig.ContainerIDFile") {
         let why = "--cidfile is omitted, because docker fails if the file exists";
         spec.note("HostConfig.ContainerIDFile", why);
     }

@@ -19,7 +19,7 @@ mod security;
 mod stdio;
 mod view;
 
-pub(super) use devices::device_word;
+pub(super) use devices::device_value;
 pub(super) use families::{emit, unknown_fields};
 pub(super) use health::go_duration;
 pub(super) use mount_csv::unknown_keys;

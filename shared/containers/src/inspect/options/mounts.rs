@@ -38,7 +38,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             spec.option("--volume", path, "Config.Volumes");
         }
     }
-    if view.says("HostConfig.VolumeDriver") {
+    if view.is_set("HostConfig.VolumeDriver") {
         spec.option(
             "--volume-driver",
             text(view.host("VolumeDriver")),
@@ -48,7 +48,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for mount in list(view.host("Mounts")) {
         mount_csv::emit(
             mount,
-            view.facts.api.is_none() || view.facts.speaks(1, 44),
+            view.facts.api.is_none() || view.facts.supports_api(1, 44),
             spec,
         );
     }

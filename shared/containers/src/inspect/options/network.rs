@@ -38,7 +38,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     let bindings = view.host("PortBindings");
     for (port, _) in pairs(view.config("ExposedPorts")) {
         if bindings.get(port).is_none() {
-            spec.option("--expose", port_word(port), "Config.ExposedPorts");
+            spec.option("--expose", port_value(port), "Config.ExposedPorts");
         }
     }
     for (option, field) in [
@@ -48,7 +48,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--add-host", "HostConfig.ExtraHosts"),
     ] {
         for value in texts(view.field(field)) {
-            if option == "--dns" && !client::takes_address(value) {
+            if option == "--dns" && !client::accepts_address(value) {
                 spec.loss(field, format!("docker rejects the address {value:?}"));
                 continue;
             }
@@ -61,7 +61,7 @@ fn mode_option(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let omitted = mode.is_empty()
         || mode == "default"
-        || (mode == "bridge" && (view.facts.speaks(1, 45) || view.facts.podman));
+        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman));
     if omitted || is_user_defined(mode) {
         return;
     }
@@ -89,7 +89,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
                 field,
                 format!("{port} has no binding, so it is not published"),
             );
-            spec.option("--expose", port_word(port), field);
+            spec.option("--expose", port_value(port), field);
         }
         for binding in bindings {
             let (ip, host) = (text(at(binding, "HostIp")), text(at(binding, "HostPort")));
@@ -98,7 +98,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
             } else {
                 ip.to_owned()
             };
-            let port = port_word(port);
+            let port = port_value(port);
             let value = match (ip.as_str(), host) {
                 ("", "") => port.to_owned(),
                 ("", host) => format!("{host}:{port}"),
@@ -113,6 +113,6 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
 }
 
 /// Strips the default protocol, so that `80/tcp` becomes `80`.
-fn port_word(port: &str) -> &str {
+fn port_value(port: &str) -> &str {
     port.strip_suffix("/tcp").unwrap_or(port)
 }

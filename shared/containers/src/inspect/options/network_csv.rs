@@ -25,7 +25,7 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
         spec.option("--network", mode, "HostConfig.NetworkMode");
     }
     // Several `--network` options need API 1.44 and user-defined networks.
-    let several = view.facts.speaks(1, 44) && is_user_defined(mode);
+    let several = view.facts.supports_api(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
     if has_first && let Some(first) = endpoints.next() {
         first_endpoint(first, mode, mac, several, spec);

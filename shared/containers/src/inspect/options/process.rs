@@ -28,7 +28,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--user", "Config.User"),
         ("--workdir", "Config.WorkingDir"),
     ] {
-        if view.says(field) {
+        if view.is_set(field) {
             spec.option(option, text(view.field(field)), field);
         }
     }
@@ -36,7 +36,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         environment(entry, spec);
     }
     words(view, spec);
-    if view.says("Config.StopSignal") {
+    if view.is_set("Config.StopSignal") {
         spec.option(
             "--stop-signal",
             text(view.config("StopSignal")),

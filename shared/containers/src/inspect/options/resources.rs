@@ -108,7 +108,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--cpuset-mems", "HostConfig.CpusetMems"),
         ("--cgroup-parent", "HostConfig.CgroupParent"),
     ] {
-        if view.says(field) {
+        if view.is_set(field) {
             spec.option(option, text(view.field(field)), field);
         }
     }
@@ -129,7 +129,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         let (soft, hard) = (int(at(ulimit, "Soft")), int(at(ulimit, "Hard")));
         let name = text(at(ulimit, "Name"));
         let value = format!("{name}={soft}:{hard}");
-        if client::takes_ulimit(name, soft, hard) {
+        if client::accepts_ulimit(name, soft, hard) {
             spec.option("--ulimit", value, "HostConfig.Ulimits");
         } else {
             spec.loss("HostConfig.Ulimits", format!("docker rejects {value:?}"));
@@ -139,7 +139,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if shm != 0 && (shm != DEFAULT_SHM_BYTES || view.facts.podman) {
         spec.option("--shm-size", bytes(shm), "HostConfig.ShmSize");
     }
-    if view.says("HostConfig.IOMaximumBandwidth") {
+    if view.is_set("HostConfig.IOMaximumBandwidth") {
         let value = number(view.host("IOMaximumBandwidth"));
         spec.option("--io-maxbandwidth", value, "HostConfig.IOMaximumBandwidth");
     }
@@ -159,7 +159,7 @@ fn memory(view: &View<'_>, spec: &mut RunSpec) {
         -1 => spec.option("--memory-swap", "-1", "HostConfig.MemorySwap"),
         swap => spec.option("--memory-swap", bytes(swap), "HostConfig.MemorySwap"),
     }
-    if view.says("HostConfig.MemoryReservation") {
+    if view.is_set("HostConfig.MemoryReservation") {
         let reserved = int(view.host("MemoryReservation"));
         spec.option(
             "--memory-reservation",

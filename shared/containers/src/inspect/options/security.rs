@@ -56,7 +56,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--pid", "HostConfig.PidMode"),
         ("--isolation", "HostConfig.Isolation"),
     ] {
-        if view.says(field) {
+        if view.is_set(field) {
             spec.option(option, text(view.field(field)), field);
         }
     }
@@ -70,7 +70,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     for (key, value) in pairs(view.host("Sysctls")) {
         let field = "HostConfig.Sysctls";
-        if view.facts.speaks(1, 48)
+        if view.facts.supports_api(1, 48)
             && !view.facts.podman
             && let Some(generic) = client::interface_sysctl(key)
         {
@@ -78,7 +78,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
                 "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
                 text(value)
             ));
-        } else if client::takes_sysctl(key) {
+        } else if client::accepts_sysctl(key) {
             key_value("--sysctl", field, key, text(value), spec);
         } else {
             spec.loss(field, format!("docker rejects the name {key:?}"));

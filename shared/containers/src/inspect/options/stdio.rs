@@ -39,7 +39,7 @@ const ATTACH: [&[&str]; 7] = [
 
 /// Returns the flags that the docker CLI sets for these options (docker/cli
 /// `cli/command/container/opts.go`).
-fn made_of(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
+fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
     if detach {
         return Streams {
             stdin: false,
@@ -72,17 +72,17 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if flag(view.config("Tty")) {
         spec.switch("--tty", "Config.Tty");
     }
-    if made_of(interactive, false, &[]) == asked {
+    if streams_for(interactive, false, &[]) == asked {
         return;
     }
-    if made_of(interactive, true, &[]) == asked {
+    if streams_for(interactive, true, &[]) == asked {
         spec.detach = true;
         spec.streams_unknown = view.facts.podman;
         return;
     }
     if let Some(attach) = ATTACH
         .iter()
-        .find(|attach| made_of(interactive, false, attach) == asked)
+        .find(|attach| streams_for(interactive, false, attach) == asked)
     {
         for stream in *attach {
             spec.option("--attach", *stream, "Config.AttachStdin");
@@ -91,7 +91,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     // Another API client set this combination. Only StdinOnce affects how the process runs.
     spec.detach = !(asked.stdout || asked.stderr || asked.stdin);
-    let made = made_of(interactive, spec.detach, &[]);
+    let made = streams_for(interactive, spec.detach, &[]);
     for (field, asked, made) in [
         ("Config.AttachStdin", asked.stdin, made.stdin),
         ("Config.AttachStdout", asked.stdout, made.stdout),

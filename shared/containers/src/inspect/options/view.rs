@@ -37,7 +37,7 @@ impl<'a> View<'a> {
         }
     }
 
-    pub(super) fn says(&self, name: &str) -> bool {
+    pub(super) fn is_set(&self, name: &str) -> bool {
         !is_empty(self.field(name))
     }
 }

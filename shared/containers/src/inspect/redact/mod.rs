@@ -2,11 +2,11 @@
 
 //! Masks secrets in redacted commands and in all messages.
 
+mod arguments;
 mod names;
 mod request;
 mod text;
 mod value;
-mod words;
 
 pub(super) use request::mask_command;
 pub use request::redact;

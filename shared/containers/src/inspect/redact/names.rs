@@ -47,11 +47,11 @@ const SECRET_WORDS: &[&str] = &[
 const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "overpass"];
 
 /// A name that ends with one of these words holds a location instead of a secret.
-const PLACES: &[&str] = &["file", "path", "dir", "folder"];
+const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
 /// Whether a name says that its value is a secret.
 pub(super) fn is_secret(name: &str) -> bool {
-    let apart = words_apart(name);
+    let apart = split_camel_case(name);
     let words: Vec<&str> = apart
         .split(|c: char| !c.is_alphabetic())
         .filter(|word| !word.is_empty())
@@ -59,7 +59,7 @@ pub(super) fn is_secret(name: &str) -> bool {
     let last = words.last().copied().unwrap_or_default();
     let name = name.to_lowercase();
     // The shell's own variables.
-    if PLACES.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
+    if LOCATION_WORDS.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
         return false;
     }
     SECRET.iter().any(|part| name.contains(part))
@@ -71,7 +71,7 @@ pub(super) fn is_secret(name: &str) -> bool {
 }
 
 /// Splits camel case, so that `AccountKey` becomes `account key`.
-fn words_apart(name: &str) -> String {
+fn split_camel_case(name: &str) -> String {
     let mut apart = String::with_capacity(name.len() + 4);
     let mut was_lower = false;
     for c in name.chars() {

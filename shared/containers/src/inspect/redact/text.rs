@@ -5,12 +5,12 @@
 use serde_json::Value;
 
 use super::MASK;
+use super::arguments::{ArgumentScanner, Expected, expected_after};
 use super::names::is_secret;
 use super::value::mask_json;
-use super::words::{Next, Words, next_of};
 
 /// Limits recursion into nested text, so that no input can overflow the stack.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 
 /// Masks passwords in URLs, and the values in `name=value`, `--name value` and `"name": value` if
 /// the name suggests a secret. It prefers masking too much to masking too little.
@@ -19,7 +19,7 @@ pub fn mask_text(text: &str) -> String {
 }
 
 pub(super) fn masked(text: &str, depth: usize) -> String {
-    if depth > DEEPEST || text.contains("PRIVATE KEY-----") {
+    if depth > MAX_DEPTH || text.contains("PRIVATE KEY-----") {
         return MASK.to_owned();
     }
     let trimmed = text.trim_start();
@@ -35,29 +35,29 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
     }
     let text = mask_urls(text);
     let mut out = String::with_capacity(text.len());
-    let mut line = Words::default();
+    let mut line = ArgumentScanner::default();
     for piece in pieces(&text) {
         let (word, gap) = piece;
         let (open, bare, close) = unquoted(word);
         if word.is_empty() {
             // Two separators in a row.
-        } else if line.next == Next::Secret && !bare.starts_with('-') {
+        } else if line.next == Expected::Secret && !bare.starts_with('-') {
             // `Authorization: Bearer …`
             let goes_on = ["bearer", "basic", "token"].contains(&bare.to_lowercase().as_str());
             let shown = if goes_on { bare } else { MASK };
             out.extend([open, shown, close]);
             if !goes_on {
-                line.next = Next::Plain;
+                line.next = Expected::Plain;
             }
-        } else if line.next == Next::Login && !bare.starts_with('-') {
+        } else if line.next == Expected::Login && !bare.starts_with('-') {
             out.extend([open, &mask_user(bare), close]);
-            line.next = Next::Plain;
-        } else if let Some(masked) = line.glued(bare) {
+            line.next = Expected::Plain;
+        } else if let Some(masked) = line.mask_attached(bare) {
             out.extend([open, &masked, close]);
         } else {
             line.read(bare);
             if bare.strip_suffix(':').is_some_and(is_secret) {
-                line.next = Next::Secret;
+                line.next = Expected::Secret;
             }
             out.push_str(open);
             match bare.split_once('=') {
@@ -65,7 +65,7 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
-                Some((name, value)) if next_of(name) == Next::Login => {
+                Some((name, value)) if expected_after(name) == Expected::Login => {
                     out.extend([name, "=", &mask_user(value)]);
                 }
                 Some((name, value)) => {
@@ -165,14 +165,14 @@ fn login_of(after: &str) -> Option<&str> {
 }
 
 /// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
-const TOKEN: usize = 20;
+const MIN_TOKEN_LENGTH: usize = 20;
 
 /// Masks the password in `user:password`.
 fn mask_login(login: &str) -> String {
     match login.split_once(':') {
         Some((_, "")) => login.to_owned(),
         Some((name, _)) => format!("{name}:{MASK}"),
-        None if login.len() >= TOKEN => MASK.to_owned(),
+        None if login.len() >= MIN_TOKEN_LENGTH => MASK.to_owned(),
         None => login.to_owned(),
     }
 }

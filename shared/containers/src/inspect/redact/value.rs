@@ -5,9 +5,9 @@
 use serde_json::{Map, Value, json};
 
 use super::MASK;
+use super::arguments::{ArgumentScanner, Expected};
 use super::names::is_secret;
 use super::text::{mask_user, masked};
-use super::words::{Next, Words};
 
 /// Masks the secrets in an environment entry of the form `NAME=value`.
 pub fn mask_entry(entry: &str) -> String {
@@ -20,13 +20,13 @@ pub fn mask_entry(entry: &str) -> String {
 
 /// Masks the secrets in a command line's `--name=value` and `--name value` arguments.
 pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let mut line = Words::default();
+    let mut line = ArgumentScanner::default();
     let mask = |word: &str| {
         let is_value = !word.starts_with('-');
-        let new = match (line.glued(word), word.split_once('=')) {
+        let new = match (line.mask_attached(word), word.split_once('=')) {
             (Some(masked), _) => masked,
-            _ if line.next == Next::Secret && is_value => MASK.to_owned(),
-            _ if line.next == Next::Login && is_value => mask_user(word),
+            _ if line.next == Expected::Secret && is_value => MASK.to_owned(),
+            _ if line.next == Expected::Login && is_value => mask_user(word),
             (_, Some((name, value))) if !value.is_empty() && is_option(name) && is_secret(name) => {
                 format!("{name}={MASK}")
             }

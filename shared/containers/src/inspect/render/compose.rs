@@ -18,14 +18,14 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
         file.service = Map::new();
         file.losses.extend(request.losses.iter().cloned());
         service(request, facts, &mut file);
-        let service = doubled(Value::Object(std::mem::take(&mut file.service)));
+        let service = escape_dollars(Value::Object(std::mem::take(&mut file.service)));
         services.insert(service_name(&request.name, &services), service);
     }
     let mut root = Map::new();
     root.insert("services".to_owned(), Value::Object(services));
     for (key, map) in [("networks", file.networks), ("volumes", file.volumes)] {
         if !map.is_empty() {
-            root.insert(key.to_owned(), doubled(Value::Object(map)));
+            root.insert(key.to_owned(), escape_dollars(Value::Object(map)));
         }
     }
     let head = if redacted {
@@ -41,8 +41,8 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
 
 /// Compose allows fewer characters in a service's name than the engine in a container's.
 fn service_name(name: &str, taken: &Map<String, Value>) -> String {
-    let sound = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    let mut base: String = name.chars().filter(|c| sound(*c)).collect();
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
+    let mut base: String = name.chars().filter(|c| is_valid(*c)).collect();
     if base.is_empty() {
         base.push_str("app");
     }
@@ -53,13 +53,13 @@ fn service_name(name: &str, taken: &Map<String, Value>) -> String {
 }
 
 /// Doubles every `$` to prevent interpolation. Compose does not interpolate keys.
-fn doubled(value: Value) -> Value {
+fn escape_dollars(value: Value) -> Value {
     match value {
         Value::String(text) => Value::String(text.replace('$', "$$")),
-        Value::Array(list) => list.into_iter().map(doubled).collect(),
+        Value::Array(list) => list.into_iter().map(escape_dollars).collect(),
         Value::Object(map) => map
             .into_iter()
-            .map(|(key, value)| (key, doubled(value)))
+            .map(|(key, value)| (key, escape_dollars(value)))
             .collect(),
         other => other,
     }
@@ -93,7 +93,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
     file.set("labels", config("Labels").clone());
     streams(request, file);
     for (field, value) in unknown_fields(request) {
-        file.lose(&field, format!("compose has no key to set it to {value}"));
+        file.loss(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
         file.note(
@@ -107,7 +107,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
     health(config("Healthcheck"), file);
     restart(host("RestartPolicy"), file);
     if flag(host("AutoRemove")) {
-        file.lose("HostConfig.AutoRemove", "compose has no --rm");
+        file.loss("HostConfig.AutoRemove", "compose has no --rm");
     }
     compose_resources::add(request, facts, file);
     compose_volumes::add(request, file);
@@ -127,7 +127,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
 fn streams(request: &Request, file: &mut File) {
     let config = |key: &str| of(&request.config, key);
     if flag(config("StdinOnce")) {
-        file.lose(
+        file.loss(
             "Config.StdinOnce",
             "compose leaves stdin open after the first client",
         );
@@ -158,7 +158,7 @@ fn entry(request: &Request, file: &mut File) {
 fn environment(env: &Value, file: &mut File) {
     let env = texts(env);
     if env.iter().any(|entry| !entry.contains('=')) {
-        file.lose(
+        file.loss(
             "Config.Env",
             "compose reads a variable without a value from the caller's environment",
         );
@@ -221,7 +221,7 @@ fn network(request: &Request, file: &mut File) {
         file.set("network_mode", json!(mode));
         if request.endpoints.len() > 1 {
             let field = "NetworkSettings.Networks";
-            file.lose(
+            file.loss(
                 field,
                 "compose cannot combine additional networks with a network mode",
             );
@@ -238,7 +238,7 @@ fn network(request: &Request, file: &mut File) {
             );
         }
         let Ok(target) = target.parse::<u16>() else {
-            file.lose("HostConfig.PortBindings", format!("{port:?} is not a port"));
+            file.loss("HostConfig.PortBindings", format!("{port:?} is not a port"));
             continue;
         };
         for binding in list(bindings) {
@@ -270,7 +270,7 @@ fn network(request: &Request, file: &mut File) {
     expose.dedup();
     file.set("expose", json!(expose));
     if flag(host("PublishAllPorts")) {
-        file.lose("HostConfig.PublishAllPorts", "compose has no --publish-all");
+        file.loss("HostConfig.PublishAllPorts", "compose has no --publish-all");
     }
     for (key, field) in [
         ("dns", "Dns"),

@@ -17,16 +17,16 @@ pub(super) struct File {
 impl File {
     /// Sets a key of the service, unless the value is empty.
     pub(super) fn set(&mut self, key: &str, value: Value) {
-        let says_nothing = matches!(&value, Value::Null)
+        let is_blank = matches!(&value, Value::Null)
             || value.as_str().is_some_and(str::is_empty)
             || value.as_array().is_some_and(Vec::is_empty)
             || value.as_object().is_some_and(Map::is_empty);
-        if !says_nothing {
+        if !is_blank {
             self.service.insert(key.to_owned(), value);
         }
     }
 
-    pub(super) fn lose(&mut self, field: &str, why: impl Into<String>) {
+    pub(super) fn loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
             why: why.into(),

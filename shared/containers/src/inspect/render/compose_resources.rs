@@ -6,12 +6,12 @@ use serde_json::{Map, Value, json};
 
 use super::compose_file::File;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
-use crate::inspect::options::device_word;
+use crate::inspect::options::device_value;
 use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
 use crate::inspect::{EngineFacts, Request};
 
 /// The Compose keys that take the value of a `HostConfig` field unchanged.
-const SAME: &[(&str, &str)] = &[
+const COPIED_FIELDS: &[(&str, &str)] = &[
     ("mem_limit", "Memory"),
     ("memswap_limit", "MemorySwap"),
     ("mem_reservation", "MemoryReservation"),
@@ -48,13 +48,13 @@ const NO_KEY: &[&str] = &[
 
 pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
     let host = |key: &str| of(&request.host_config, key);
-    for (key, field) in SAME {
+    for (key, field) in COPIED_FIELDS {
         if !is_empty(host(field)) {
             file.set(key, host(field).clone());
         }
     }
     for field in NO_KEY.iter().filter(|field| !is_empty(host(field))) {
-        file.lose(&format!("HostConfig.{field}"), "compose has no key for it");
+        file.loss(&format!("HostConfig.{field}"), "compose has no key for it");
     }
     for (key, field) in [
         ("privileged", "Privileged"),
@@ -120,7 +120,7 @@ fn security(request: &Request, file: &mut File) {
     };
     if options.iter().any(is_profile) {
         options.retain(|option| !is_profile(option));
-        file.lose(
+        file.loss(
             "HostConfig.SecurityOpt",
             "compose reads a seccomp profile only from a file",
         );
@@ -130,7 +130,7 @@ fn security(request: &Request, file: &mut File) {
         options.push(json!("systempaths=unconfined"));
     }
     for field in paths.single {
-        file.lose(field, "compose has no key for individual paths");
+        file.loss(field, "compose has no key for individual paths");
     }
     for field in paths.more {
         file.note(field, MORE_PATHS);
@@ -177,9 +177,9 @@ fn devices(request: &Request, file: &mut File) {
     let host = |key: &str| of(&request.host_config, key);
     let mut devices = Vec::new();
     for device in list(host("Devices")) {
-        match device_word(device) {
+        match device_value(device) {
             Ok(word) => devices.push(word),
-            Err(why) => file.lose("HostConfig.Devices", why),
+            Err(why) => file.loss("HostConfig.Devices", why),
         }
     }
     file.set("devices", json!(devices));
@@ -199,7 +199,7 @@ fn devices(request: &Request, file: &mut File) {
         }
         let capabilities = list(at(one, "Capabilities"));
         if capabilities.len() > 1 {
-            file.lose(
+            file.loss(
                 "HostConfig.DeviceRequests",
                 "compose accepts only one list of capabilities",
             );

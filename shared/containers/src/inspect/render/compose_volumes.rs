@@ -40,7 +40,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
     for (path, options) in pairs(host("Tmpfs")) {
         if path.contains(':') {
             let why = format!("the path {path:?} has a colon, which compose treats as a separator");
-            file.lose("HostConfig.Tmpfs", why);
+            file.loss("HostConfig.Tmpfs", why);
             continue;
         }
         tmpfs.push(match text(options) {
@@ -55,7 +55,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
         .collect();
     file.set("volumes_from", json!(from));
     if !is_empty(host("VolumeDriver")) {
-        file.lose(
+        file.loss(
             "HostConfig.VolumeDriver",
             "compose sets the driver per volume",
         );
@@ -68,7 +68,7 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
             "compose has no key for {key} (of {})",
             text(at(mount, "Target"))
         );
-        file.lose("HostConfig.Mounts", why);
+        file.loss("HostConfig.Mounts", why);
     }
     let mut entry = Map::new();
     let mut add = |key: &str, value: Value| {
@@ -130,7 +130,7 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
     }
     if !is_empty(at(volume, "DriverConfig")) || !is_empty(at(volume, "Labels")) {
         let why = "the driver and labels belong to the volume, which is external here";
-        file.lose("HostConfig.Mounts", why);
+        file.loss("HostConfig.Mounts", why);
     }
     Value::Object(entry)
 }

@@ -15,7 +15,7 @@ use rustix::io::{Errno, Result, retry_on_intr};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 use rustix::process::{Pid, Signal, WaitOptions};
 
-use crate::arguments::{Arguments, Words};
+use crate::arguments::{Arguments, Command};
 use crate::frames::{self, CHANNELS, INPUT_WINDOW, MAX_ARGUMENTS, MAX_PAYLOAD, OUTPUT_WINDOW};
 use crate::{files, system};
 
@@ -49,7 +49,7 @@ struct Agent {
     serves_requests: bool,
 }
 
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let input = &raw mut INPUT;
     let mut agent = Agent {
         processes: [const { None }; CHANNELS],
@@ -68,7 +68,7 @@ pub fn run(words: Words) -> i32 {
     // A container ends with its first process, which inherits the commands that are still running.
     while agent.serves_requests && rustix::process::wait(WaitOptions::empty()).is_ok() {}
     match result {
-        Err(Errno::PIPE) => crate::DONE,
+        Err(Errno::PIPE) => crate::SUCCESS,
         _ => crate::FAILED,
     }
 }
@@ -198,7 +198,7 @@ impl Agent {
         let (family, flags) = (AddressFamily::UNIX, SocketFlags::CLOEXEC);
         let pair = || rustix::net::socketpair(family, SocketType::STREAM, flags, None);
         let ((stdio, child_stdio), (stderr, child_stderr)) = (pair()?, pair()?);
-        let Some(pid) = system::split()? else {
+        let Some(pid) = system::fork()? else {
             self.processes = [const { None }; CHANNELS];
             // The agent dies of SIGPIPE if the connection drops while it is writing.
             let ready = rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
@@ -224,7 +224,7 @@ impl Agent {
 /// memory. The calling process waits for it and passes on its output and exit code.
 fn outlive_connection() -> Result<()> {
     let output = rustix::fs::memfd_create(c"output", MemfdFlags::CLOEXEC)?;
-    let Some(child) = system::split()? else {
+    let Some(child) = system::fork()? else {
         return rustix::stdio::dup2_stdout(&output);
     };
     let ended = retry_on_intr(|| rustix::process::waitpid(Some(child), WaitOptions::empty()))?;

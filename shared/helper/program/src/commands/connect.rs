@@ -8,13 +8,13 @@ use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `connect ADDRESS PORT` or `connect PATH`: joins stdin and stdout to a TCP or Unix connection until
 /// either side closes. Success or failure is reported on stderr.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let address = words
         .get(1)
         .and_then(|text| core::str::from_utf8(text.to_bytes()).ok())
@@ -32,14 +32,14 @@ pub fn run(words: Words) -> i32 {
     let socket = match socket {
         Ok(socket) => socket,
         Err(error) => {
-            line.failure("connect", error).print_aside();
+            line.failure("connect", error).print_to_stderr();
             return crate::FAILED;
         }
     };
-    line.flag("ok", true).print_aside();
+    line.flag("ok", true).print_to_stderr();
     // An error only means that one side closed the connection.
     let _ = bridge(&socket);
-    crate::DONE
+    crate::SUCCESS
 }
 
 fn open(to: SocketAddr) -> Result<OwnedFd, Errno> {

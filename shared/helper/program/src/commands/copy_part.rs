@@ -6,13 +6,13 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 use super::Fault;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `copy-part FROM TO OFFSET LENGTH`: copies a byte range to the same offset in TO, and syncs it.
 /// Creates TO with mode 0600 if necessary. A large file takes many calls, and each can be repeated.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
         words.get(1),
         words.get(2),
@@ -24,11 +24,11 @@ pub fn run(words: Words) -> i32 {
     let line = Line::new("copy-part")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    super::told(line, copy(from, to, offset, length))
+    super::report_result(line, copy(from, to, offset, length))
 }
 
 fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), Fault> {
-    let source = files::open_plain(from).map_err(|error| (from, "open", error))?;
+    let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let target = rustix::fs::open(
         to,
         OFlags::CREATE | OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
@@ -40,15 +40,19 @@ fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Res
     while done < length {
         let wanted = usize::try_from(length - done).unwrap_or(buffer.len());
         let wanted = wanted.min(buffer.len());
-        let room = buffer.get_mut(..wanted).unwrap_or_default();
+        let chunk = buffer.get_mut(..wanted).unwrap_or_default();
         let read =
-            files::read_at(&source, room, offset + done).map_err(|error| (from, "read", error))?;
+            files::read_at(&source, chunk, offset + done).map_err(|error| (from, "read", error))?;
         if read == 0 {
             // The file has shrunk since the caller measured it.
             return Err((from, "read", Errno::IO));
         }
-        files::write_at(&target, room.get(..read).unwrap_or_default(), offset + done)
-            .map_err(|error| (to, "write", error))?;
+        files::write_at(
+            &target,
+            chunk.get(..read).unwrap_or_default(),
+            offset + done,
+        )
+        .map_err(|error| (to, "write", error))?;
         done += read as u64;
     }
     files::sync(&target).map_err(|error| (to, "fsync", error))

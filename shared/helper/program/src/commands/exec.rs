@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// `exec PROGRAM ARG…`: executes a program without inheriting the environment, so that no `ETCD_*`
 /// variable affects `etcd --version`. It must be the last command.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(program), Some(argv)) = (words.get(1), words.pointers(1)) else {
         return super::usage(b"exec");
     };
@@ -13,7 +13,7 @@ pub fn run(words: Words) -> i32 {
     let arch = c"ETCD_UNSUPPORTED_ARCH=arm64";
     let environment = [arch.as_ptr().cast::<u8>(), core::ptr::null()];
     // SAFETY: argv is the tail of the kernel's own block and ends with NULL; so does environment.
-    let error = unsafe { crate::system::become_program(program, argv, environment.as_ptr()) };
+    let error = unsafe { crate::system::execve(program, argv, environment.as_ptr()) };
     Line::new("exec")
         .text("path", program.to_bytes())
         .number("words", words.len() as u64)

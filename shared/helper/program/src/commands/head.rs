@@ -6,7 +6,7 @@ use rustix::fd::AsFd;
 use rustix::fs::{Mode, OFlags, RawDir};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
@@ -15,12 +15,12 @@ const LIMIT: usize = 64 << 10;
 /// `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
 /// SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
 /// is reported but does not stop later commands, because the files are expected to be damaged.
-pub fn run(words: Words) -> i32 {
-    let (Some(folder), Some(suffix)) = (words.get(1), words.get(2)) else {
+pub fn run(words: Command) -> i32 {
+    let (Some(directory), Some(suffix)) = (words.get(1), words.get(2)) else {
         return super::usage(b"head");
     };
-    let line = Line::new("head").text("path", folder.to_bytes());
-    match head(folder.to_bytes(), suffix.to_bytes()) {
+    let line = Line::new("head").text("path", directory.to_bytes());
+    match head(directory.to_bytes(), suffix.to_bytes()) {
         Ok(Some(bytes)) => line.flag("ok", true).number("bytes", bytes as u64).print(),
         Ok(None) => line
             .flag("ok", true)
@@ -29,12 +29,12 @@ pub fn run(words: Words) -> i32 {
             .print(),
         Err((tried, error)) => line.failure(tried, error).print(),
     }
-    crate::DONE
+    crate::SUCCESS
 }
 
-fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Errno)> {
-    let mut path = Path::new(folder).map_err(|error| ("path", error))?;
-    let opened = match files::open_folder(rustix::fs::CWD, path.as_c_str()) {
+fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Errno)> {
+    let mut path = Path::new(directory).map_err(|error| ("path", error))?;
+    let opened = match files::open_directory(rustix::fs::CWD, path.as_c_str()) {
         Ok(opened) => opened,
         Err(Errno::NOENT) => return Ok(None),
         Err(error) => return Err(("open directory", error)),
@@ -62,7 +62,7 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
         total += read;
         // Use the directory's path, to match the final line.
         Line::new("part")
-            .text("path", folder)
+            .text("path", directory)
             .hex("hex", bytes)
             .print();
     }
@@ -70,10 +70,10 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
 }
 
 /// Returns the lowest name, in byte order, that ends in `suffix`.
-fn first(folder: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
+fn first(directory: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
     let mut least: Option<Path> = None;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-    let mut entries = RawDir::new(folder, &mut buffer);
+    let mut entries = RawDir::new(directory, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name().to_bytes();

@@ -8,12 +8,12 @@ use rustix::fs::{AtFlags, Mode, OFlags, RawDir};
 use rustix::io::{Errno, Result};
 use rustix::process::{Pid, Signal};
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, PATH_MAX, Path};
 use crate::line::Line;
 
 /// How many times to check that the killed processes have exited.
-const LOOKS: usize = 100;
+const EXIT_CHECKS: usize = 100;
 const PAUSE: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 50_000_000,
@@ -21,12 +21,12 @@ const PAUSE: Timespec = Timespec {
 
 /// `holders PROGRAM… [--end]`: counts this node's processes whose command line is exactly `PROGRAM
 /// lock FILE`. With `--end`, kills them and waits until they have exited.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let line = Line::new("holders");
     match holders(words) {
         Ok(found) => {
             line.flag("ok", true).number("found", found).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(error) => {
             line.failure("end", error).print();
@@ -35,23 +35,23 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-fn holders(words: Words) -> Result<u64> {
+fn holders(words: Command) -> Result<u64> {
     let ends = words.flag(c"--end");
-    let found = look(words, ends)?;
+    let found = count_holders(words, ends)?;
     if !ends || found == 0 {
         return Ok(found);
     }
-    for _ in 0..LOOKS {
+    for _ in 0..EXIT_CHECKS {
         let _ = rustix::event::poll(&mut [], Some(&PAUSE));
-        if look(words, true)? == 0 {
+        if count_holders(words, true)? == 0 {
             return Ok(found);
         }
     }
     Err(Errno::BUSY)
 }
 
-fn look(words: Words, ends: bool) -> Result<u64> {
-    let processes = files::open_folder(rustix::fs::CWD, c"/proc")?;
+fn count_holders(words: Command, ends: bool) -> Result<u64> {
+    let processes = files::open_directory(rustix::fs::CWD, c"/proc")?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
     let mut entries = RawDir::new(processes.as_fd(), &mut buffer);
     let mut found = 0;
@@ -73,27 +73,27 @@ fn look(words: Words, ends: bool) -> Result<u64> {
     Ok(found)
 }
 
-fn is_holder(processes: &OwnedFd, id: &[u8], words: Words) -> bool {
-    let mut room = [0_u8; PATH_MAX + 256];
-    let said = match command_line(processes, id, &mut room) {
-        Ok(length) => room.get(..length).unwrap_or_default(),
+fn is_holder(processes: &OwnedFd, id: &[u8], words: Command) -> bool {
+    let mut chunk = [0_u8; PATH_MAX + 256];
+    let arguments = match command_line(processes, id, &mut chunk) {
+        Ok(length) => chunk.get(..length).unwrap_or_default(),
         // The process has exited or belongs to another user.
         Err(_) => return false,
     };
-    let mut said = said.split(|byte| *byte == 0);
-    let program = said.next().unwrap_or_default();
+    let mut arguments = arguments.split(|byte| *byte == 0);
+    let program = arguments.next().unwrap_or_default();
     let mut programs = (1..words.len()).filter_map(|at| words.get(at));
     let is_ours = programs.any(|known| known.to_bytes() == program);
     is_ours
-        && said.next() == Some(b"lock")
-        && said.next().is_some_and(|path| !path.is_empty())
+        && arguments.next() == Some(b"lock")
+        && arguments.next().is_some_and(|path| !path.is_empty())
         // The command line ends with a NUL, so the last piece is empty.
-        && said.next() == Some(b"")
-        && said.next().is_none()
+        && arguments.next() == Some(b"")
+        && arguments.next().is_none()
         && is_of_this_node(processes, id)
 }
 
-pub fn command_line(processes: &OwnedFd, id: &[u8], room: &mut [u8]) -> Result<usize> {
+pub fn command_line(processes: &OwnedFd, id: &[u8], chunk: &mut [u8]) -> Result<usize> {
     let mut path = Path::new(id)?;
     path.push(b"cmdline")?;
     let file = rustix::fs::openat(
@@ -102,7 +102,7 @@ pub fn command_line(processes: &OwnedFd, id: &[u8], room: &mut [u8]) -> Result<u
         OFlags::RDONLY | OFlags::CLOEXEC,
         Mode::empty(),
     )?;
-    files::read_at(&file, room, 0)
+    files::read_at(&file, chunk, 0)
 }
 
 /// Excludes other PID namespaces, which may be other nodes running in containers, as with kind.

@@ -7,41 +7,46 @@ use rustix::fs::{FileType, Gid, Mode, Stat, Timespec, Timestamps, Uid, XattrFlag
 use rustix::io::Errno;
 
 use super::Fault;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `like FROM TO [--private]`: gives a file or directory the owner, mode, times and extended attributes
 /// of another, and syncs it. With `--private`, it gets only the owner and the SELinux label, and nobody
 /// else gets access.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
         return super::usage(b"like");
     };
     let line = Line::new("like")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    super::told(line, like(from, to, words.flag(c"--private")))
+    super::report_result(line, like(from, to, words.flag(c"--private")))
 }
 
 fn like(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), Fault> {
-    let source = files::open_plain(from).map_err(|error| (from, "open", error))?;
+    let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
-    let target = files::open_plain(to).map_err(|error| (to, "open", error))?;
-    keep(&source, &target, &stat, is_private)
+    let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;
+    copy_metadata(&source, &target, &stat, is_private)
         .map_err(|error| (to, "keep owner and mode", error))?;
     files::sync(&target).map_err(|error| (to, "fsync", error))
 }
 
 /// Copies the owner, attributes, mode and times. The owner is first, because chown clears set-id
 /// bits.
-fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat, is_private: bool) -> Result<(), Errno> {
+fn copy_metadata(
+    source: &OwnedFd,
+    target: &OwnedFd,
+    stat: &Stat,
+    is_private: bool,
+) -> Result<(), Errno> {
     rustix::fs::fchown(
         target,
         Some(Uid::from_raw(stat.st_uid)),
         Some(Gid::from_raw(stat.st_gid)),
     )?;
-    attributes(source, target, is_private)?;
+    copy_attributes(source, target, is_private)?;
     if is_private {
         let mode = match FileType::from_raw_mode(rustix::fs::fstat(target)?.st_mode) {
             FileType::Directory => 0o700,
@@ -63,7 +68,7 @@ fn keep(source: &OwnedFd, target: &OwnedFd, stat: &Stat, is_private: bool) -> Re
     )
 }
 
-fn attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Result<(), Errno> {
+fn copy_attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Result<(), Errno> {
     let mut names = [0_u8; 4096];
     let length = match rustix::fs::flistxattr(source, &mut names[..]) {
         Ok(length) => length,

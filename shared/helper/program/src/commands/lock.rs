@@ -3,12 +3,12 @@
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// `lock FILE [--test]`: takes the exclusive flock that bbolt takes on its database, and holds it
 /// until this process is killed. With `--test`, releases it immediately.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"lock");
     };
@@ -31,7 +31,7 @@ pub fn run(words: Words) -> i32 {
         }
     }
     if words.flag(c"--test") {
-        return crate::DONE;
+        return crate::SUCCESS;
     }
     loop {
         rustix::event::pause();

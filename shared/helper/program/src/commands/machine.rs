@@ -9,32 +9,32 @@ use core::mem::MaybeUninit;
 use rustix::fs::{MemfdFlags, Mode, OFlags, RawDir, SeekFrom};
 use rustix::io::{Errno, Result};
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, PATH_MAX, print};
 use crate::line::Line;
 use crate::system;
 
 /// Runs `command` with its first argument, and reports a failure.
-pub fn run(words: Words, command: fn(&CStr, Words) -> Result<()>) -> i32 {
+pub fn run(words: Command, command: fn(&CStr, Command) -> Result<()>) -> i32 {
     let name = words.get(0).unwrap_or(c"");
     let Some(first) = words.get(1) else {
         return super::usage(name.to_bytes());
     };
     let Err(error) = command(first, words) else {
-        return crate::DONE;
+        return crate::SUCCESS;
     };
     let name = name.to_str().unwrap_or_default();
-    Line::new(name).failure(name, error).print_aside();
+    Line::new(name).failure(name, error).print_to_stderr();
     crate::FAILED
 }
 
-fn number(words: Words, index: usize) -> Result<u64> {
+fn number(words: Command, index: usize) -> Result<u64> {
     let text = words.get(index).ok_or(Errno::INVAL)?;
     files::number(text, 10).ok_or(Errno::INVAL)
 }
 
 /// `cat FILE OFFSET LIMIT`: prints at most LIMIT bytes, starting at OFFSET.
-pub fn cat(path: &CStr, words: Words) -> Result<()> {
+pub fn cat(path: &CStr, words: Command) -> Result<()> {
     let (mut offset, mut left) = (number(words, 2)?, number(words, 3)?);
     let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
     let mut buffer = [0; 65536];
@@ -50,14 +50,14 @@ pub fn cat(path: &CStr, words: Words) -> Result<()> {
 }
 
 /// `list DIRECTORY`: prints the names in it, each followed by a NUL.
-pub fn list(path: &CStr, _: Words) -> Result<()> {
+pub fn list(path: &CStr, _: Command) -> Result<()> {
     print_names(path, |name| name != c"." && name != c"..")
 }
 
 /// `processes PROGRAM…`: prints the ids of the processes that were started under one of these
 /// file names, each followed by a NUL.
-pub fn processes(_: &CStr, words: Words) -> Result<()> {
-    let proc = files::open_folder(rustix::fs::CWD, c"/proc")?;
+pub fn processes(_: &CStr, words: Command) -> Result<()> {
+    let proc = files::open_directory(rustix::fs::CWD, c"/proc")?;
     print_names(c"/proc", |id| {
         let mut buffer = [0; PATH_MAX];
         if files::number(id, 10).is_none()
@@ -85,7 +85,7 @@ fn print_names(path: &CStr, is_wanted: impl Fn(&CStr) -> bool) -> Result<()> {
 }
 
 /// `metadata PATH`: prints mode, size and times as JSON. Unlike `stat`, it follows symbolic links.
-pub fn metadata(path: &CStr, _: Words) -> Result<()> {
+pub fn metadata(path: &CStr, _: Command) -> Result<()> {
     let stat = rustix::fs::stat(path)?;
     Line::new("metadata")
         .number("mode", stat.st_mode.into())
@@ -98,7 +98,7 @@ pub fn metadata(path: &CStr, _: Words) -> Result<()> {
 }
 
 /// `real-path PATH`: prints the path with its symbolic links resolved.
-pub fn real_path(path: &CStr, _: Words) -> Result<()> {
+pub fn real_path(path: &CStr, _: Command) -> Result<()> {
     rustix::stdio::dup2_stdin(rustix::fs::open(path, OFlags::PATH, Mode::empty())?)?;
     let mut buffer = [0; PATH_MAX];
     let length = rustix::fs::readlinkat_raw(rustix::fs::CWD, c"/proc/self/fd/0", &mut buffer)?;
@@ -107,7 +107,7 @@ pub fn real_path(path: &CStr, _: Words) -> Result<()> {
 
 /// `buffer BYTES`: reads that many bytes into memory and makes them the standard input of the
 /// commands that follow, so that a dropped connection cannot make one of them write half a file.
-pub fn buffer(_: &CStr, words: Words) -> Result<()> {
+pub fn buffer(_: &CStr, words: Command) -> Result<()> {
     let file = rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC)?;
     let mut left = number(words, 1)?;
     let mut buffer = [0; 65536];
@@ -123,13 +123,13 @@ pub fn buffer(_: &CStr, words: Words) -> Result<()> {
 
 /// `detach NAME COMMAND…`: runs a command under the process name NAME, in a session of its own that
 /// outlives the connection. It must be the last command.
-pub fn detach(_: &CStr, words: Words) -> Result<()> {
+pub fn detach(_: &CStr, words: Command) -> Result<()> {
     let arguments = words.pointers(1).ok_or(Errno::INVAL)?;
-    if system::split()?.is_some() {
+    if system::fork()?.is_some() {
         return Ok(());
     }
     rustix::process::setsid()?;
     let environment = [core::ptr::null()];
     // SAFETY: both arrays end with NULL.
-    Err(unsafe { system::become_program(c"/proc/self/exe", arguments, environment.as_ptr()) })
+    Err(unsafe { system::execve(c"/proc/self/exe", arguments, environment.as_ptr()) })
 }

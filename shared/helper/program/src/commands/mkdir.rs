@@ -3,12 +3,12 @@
 use rustix::fs::Mode;
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `mkdir DIRECTORY`: creates a directory with mode 0700 unless it exists.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"mkdir");
     };
@@ -23,5 +23,5 @@ pub fn run(words: Words) -> i32 {
     };
     let _ = files::sync_parent(path.to_bytes());
     line.flag("ok", true).flag("made", made).print();
-    crate::DONE
+    crate::SUCCESS
 }

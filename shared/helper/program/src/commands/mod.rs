@@ -31,14 +31,14 @@ use core::ffi::CStr;
 
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// The path, the failed operation and the error number.
 type Fault = (&'static CStr, &'static str, Errno);
 
 /// Runs one command and returns its exit code.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let name = words.get(0).unwrap_or(c"").to_bytes();
     match name {
         b"version" => version::run(),
@@ -83,11 +83,11 @@ fn usage(name: &[u8]) -> i32 {
 }
 
 /// Prints the result of a command that uses two paths, and returns its exit code.
-fn told(line: Line, done: Result<(), Fault>) -> i32 {
+fn report_result(line: Line, done: Result<(), Fault>) -> i32 {
     match done {
         Ok(()) => {
             line.flag("ok", true).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err((path, tried, error)) => {
             line.text("fault", path.to_bytes())

@@ -6,7 +6,7 @@ use rustix::fd::AsFd;
 use rustix::fs::{AtFlags, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
@@ -16,15 +16,15 @@ const AFTER: &[u8] = b".kubectl-etcd-probe-b";
 /// `probe DIRECTORY [--like OTHER]`: tests the operations needed to set data aside, by creating,
 /// renaming and unlinking a small file. If OTHER exists, also gives the file its owner, as a copy
 /// would. A full disk gives `"full":true` instead of a failure, because a rename needs no space.
-pub fn run(words: Words) -> i32 {
-    let Some(folder) = words.get(1) else {
+pub fn run(words: Command) -> i32 {
+    let Some(directory) = words.get(1) else {
         return super::usage(b"probe");
     };
-    let line = Line::new("probe").text("path", folder.to_bytes());
-    match probe(folder, words.option(c"--like")) {
+    let line = Line::new("probe").text("path", directory.to_bytes());
+    match probe(directory, words.option(c"--like")) {
         Ok(full) => {
             line.flag("ok", true).flag("full", full).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err((tried, error)) => {
             line.failure(tried, error).print();
@@ -33,9 +33,9 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-fn probe(folder: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errno)> {
+fn probe(directory: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errno)> {
     let path = |name: &[u8]| -> Result<Path, (&'static str, Errno)> {
-        let mut path = Path::new(folder.to_bytes()).map_err(|error| ("path", error))?;
+        let mut path = Path::new(directory.to_bytes()).map_err(|error| ("path", error))?;
         path.push(name).map_err(|error| ("path", error))?;
         Ok(path)
     };
@@ -51,8 +51,8 @@ fn probe(folder: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errn
     .map_err(|error| ("create", error))?;
     let written = files::write_all(&file, b"probe\n");
     let is_full = matches!(written, Err(Errno::NOSPC | Errno::DQUOT));
-    let owned = like.map_or(Ok(()), |like| own(&file, like));
-    let renamed = files::rename_new(before.as_c_str(), after.as_c_str());
+    let owned = like.map_or(Ok(()), |like| copy_owner(&file, like));
+    let renamed = files::rename_no_replace(before.as_c_str(), after.as_c_str());
     let left = if renamed.is_ok() { &after } else { &before };
     let unlinked = rustix::fs::unlink(left.as_c_str());
     if !is_full {
@@ -65,7 +65,7 @@ fn probe(folder: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errn
 }
 
 /// Gives a file the owner of `like`.
-fn own(file: impl AsFd, like: &CStr) -> Result<(), Errno> {
+fn copy_owner(file: impl AsFd, like: &CStr) -> Result<(), Errno> {
     match rustix::fs::statat(rustix::fs::CWD, like, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => Ok(()),
         stat => {

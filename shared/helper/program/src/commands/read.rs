@@ -3,7 +3,7 @@
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// Larger files are refused instead of truncated.
@@ -11,7 +11,7 @@ const LIMIT: usize = 1 << 20;
 
 /// `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
 /// `--if-there`, a missing file gives `"absent":true` instead of a failure.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"read");
     };
@@ -31,7 +31,7 @@ pub fn run(words: Words) -> i32 {
                 .number("bytes", 0)
                 .flag("absent", true)
                 .print();
-            return crate::DONE;
+            return crate::SUCCESS;
         }
         Err(error) => return failed("open", error),
     };
@@ -60,5 +60,5 @@ pub fn run(words: Words) -> i32 {
         .flag("ok", true)
         .number("bytes", total as u64)
         .print();
-    crate::DONE
+    crate::SUCCESS
 }

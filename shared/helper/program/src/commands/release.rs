@@ -2,16 +2,16 @@
 
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// The name prefix of the files that the plugins create.
-const OURS: &[u8] = b".kubectl-etcd-";
+const OWNED_PREFIX: &[u8] = b".kubectl-etcd-";
 
 /// `release FILE`: unlinks a file if it exists. Refuses unless its name starts with
 /// `.kubectl-etcd-`.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"release");
     };
@@ -22,7 +22,7 @@ pub fn run(words: Words) -> i32 {
         .rposition(|byte| *byte == b'/')
         .and_then(|at| bytes.get(at + 1..))
         .unwrap_or(bytes);
-    if !name.starts_with(OURS) {
+    if !name.starts_with(OWNED_PREFIX) {
         line.failure("not ours", Errno::PERM).print();
         return crate::FAILED;
     }
@@ -30,11 +30,11 @@ pub fn run(words: Words) -> i32 {
         Ok(()) => {
             let _ = files::sync_parent(bytes);
             line.flag("ok", true).flag("was_there", true).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(Errno::NOENT) => {
             line.flag("ok", true).flag("was_there", false).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(error) => {
             line.failure("unlink", error).print();

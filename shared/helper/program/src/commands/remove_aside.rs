@@ -7,19 +7,19 @@ use rustix::fd::AsFd;
 use rustix::fs::{AtFlags, FileType, RawDir};
 use rustix::io::{Errno, Result};
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// Protects the stack. Real data directories are much shallower.
-const DEPTH: usize = 16;
+const MAX_DEPTH: usize = 16;
 /// A killed run's last request may still add a few files to the copy, so removal is retried.
-const AGAIN: usize = 64;
+const MAX_RETRIES: usize = 64;
 
 /// `remove-aside PATH`: permanently removes data that was set aside (`NAME.before-STAMP`) or a copy
 /// of it (`etcd-before-STAMP`, with `.partial` if unfinished). STAMP is `YYYYMMDDTHHMMSSZ`. Refuses
 /// any other name, and never enters another file system.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"remove-aside");
     };
@@ -29,7 +29,7 @@ pub fn run(words: Words) -> i32 {
         return crate::FAILED;
     }
     let mut removed = remove(path);
-    for _ in 0..AGAIN {
+    for _ in 0..MAX_RETRIES {
         if removed != Err(Errno::NOTEMPTY) {
             break;
         }
@@ -43,7 +43,7 @@ pub fn run(words: Words) -> i32 {
             return crate::FAILED;
         }
     }
-    crate::DONE
+    crate::SUCCESS
 }
 
 fn remove(path: &CStr) -> Result<()> {
@@ -54,7 +54,7 @@ fn remove(path: &CStr) -> Result<()> {
         FileType::RegularFile => return rustix::fs::unlinkat(here, path, AtFlags::empty()),
         _ => return Err(Errno::NOTDIR),
     }
-    children(here, path, stat.st_dev, 0)?;
+    remove_children(here, path, stat.st_dev, 0)?;
     rustix::fs::unlinkat(here, path, AtFlags::REMOVEDIR)
 }
 
@@ -81,28 +81,28 @@ fn before_stamp(path: &[u8]) -> Option<&[u8]> {
     is_stamp.then_some(head)
 }
 
-fn children(at: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
-    if depth > DEPTH {
+fn remove_children(at: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
+    if depth > MAX_DEPTH {
         return Err(Errno::LOOP);
     }
-    let folder = files::open_folder(at, path)?;
+    let directory = files::open_directory(at, path)?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-    let mut entries = RawDir::new(&folder, &mut buffer);
+    let mut entries = RawDir::new(&directory, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name();
         if name == c"." || name == c".." {
             continue;
         }
-        let stat = rustix::fs::statat(&folder, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        let stat = rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
         if stat.st_dev != device {
             return Err(Errno::XDEV);
         }
         if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
-            children(&folder, name, device, depth + 1)?;
-            rustix::fs::unlinkat(&folder, name, AtFlags::REMOVEDIR)?;
+            remove_children(&directory, name, device, depth + 1)?;
+            rustix::fs::unlinkat(&directory, name, AtFlags::REMOVEDIR)?;
         } else {
-            rustix::fs::unlinkat(&folder, name, AtFlags::empty())?;
+            rustix::fs::unlinkat(&directory, name, AtFlags::empty())?;
         }
     }
     Ok(())

@@ -7,19 +7,19 @@ use rustix::io::Errno;
 
 use super::Fault;
 use super::remove_aside::is_aside;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `remove-copied PATH COPY`: removes a file or empty directory from data that was set aside
 /// (`NAME.before-YYYYMMDDTHHMMSSZ`). COPY must be a different inode of the same kind and, for a
 /// file, the same size. A missing PATH is not an error.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(path), Some(copy)) = (words.get(1), words.get(2)) else {
         return super::usage(b"remove-copied");
     };
     let line = Line::new("remove-copied").text("path", path.to_bytes());
-    super::told(line, remove(path, copy))
+    super::report_result(line, remove(path, copy))
 }
 
 fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {

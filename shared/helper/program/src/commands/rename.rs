@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `rename FROM TO`: renames without overwriting, and syncs both parent directories.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
         return super::usage(b"rename");
     };
     let line = Line::new("rename")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    if let Err(error) = files::rename_new(from, to) {
+    if let Err(error) = files::rename_no_replace(from, to) {
         line.failure("rename", error).print();
         return crate::FAILED;
     }
@@ -21,7 +21,7 @@ pub fn run(words: Words) -> i32 {
     match synced {
         Ok(()) => {
             line.flag("ok", true).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(error) => {
             line.failure("fsync", error).print();

@@ -7,13 +7,13 @@ use rustix::fs::Advice;
 use rustix::io::Errno;
 
 use super::Fault;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
 /// `same FROM TO OFFSET LENGTH`: checks that two files have the same size and the same bytes in a
 /// range. TO is read from disk instead of the page cache. A difference is the failure `compare`.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
         words.get(1),
         words.get(2),
@@ -25,12 +25,12 @@ pub fn run(words: Words) -> i32 {
     let line = Line::new("same")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    super::told(line, compare(from, to, offset, length))
+    super::report_result(line, compare(from, to, offset, length))
 }
 
 fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), Fault> {
-    let source = files::open_plain(from).map_err(|error| (from, "open", error))?;
-    let target = files::open_plain(to).map_err(|error| (to, "open", error))?;
+    let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
+    let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;
     let size_of_source = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
     let size_of_target = rustix::fs::fstat(&target).map_err(|error| (to, "stat", error))?;
     let differs = (to, "compare", Errno::IO);
@@ -45,15 +45,15 @@ fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> 
     while done < length {
         let wanted = usize::try_from(length - done).unwrap_or(ours.len());
         let wanted = wanted.min(ours.len());
-        let (room, other) = (
+        let (chunk, other) = (
             ours.get_mut(..wanted).unwrap_or_default(),
             theirs.get_mut(..wanted).unwrap_or_default(),
         );
-        let read = files::read_at(&source, &mut *room, offset + done)
+        let read = files::read_at(&source, &mut *chunk, offset + done)
             .map_err(|error| (from, "read", error))?;
         let read_back = files::read_at(&target, &mut *other, offset + done)
             .map_err(|error| (to, "read", error))?;
-        if read == 0 || room.get(..read) != other.get(..read_back) {
+        if read == 0 || chunk.get(..read) != other.get(..read_back) {
             return Err(differs);
         }
         done += read as u64;

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// `space DIRECTORY`: prints the bytes and inodes available to users other than root, and whether
 /// the file system is in memory.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"space");
     };
@@ -22,7 +22,7 @@ pub fn run(words: Words) -> i32 {
                     facts.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
                 )
                 .print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(error) => {
             line.failure("statvfs", error).print();

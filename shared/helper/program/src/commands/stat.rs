@@ -6,20 +6,20 @@ use rustix::fd::AsFd;
 use rustix::fs::{AtFlags, FileType, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
 /// `stat PATH`: prints a path's metadata. A missing path gives `"kind":"absent"` instead of a
 /// failure.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"stat");
     };
     let line = Line::new("stat").text("path", path.to_bytes());
-    match facts(line, rustix::fs::CWD, path) {
+    match add_metadata(line, rustix::fs::CWD, path) {
         (line, Ok(())) => {
             line.flag("ok", true).print();
-            crate::DONE
+            crate::SUCCESS
         }
         (line, Err(error)) => {
             line.failure("stat", error).print();
@@ -29,7 +29,7 @@ pub fn run(words: Words) -> i32 {
 }
 
 /// Adds a path's metadata to `line`, without following symbolic links.
-pub fn facts(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>) {
+pub fn add_metadata(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>) {
     let stat = match rustix::fs::statat(&at, path, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(stat) => stat,
         Err(Errno::NOENT) => return (line.text("kind", b"absent"), Ok(())),

@@ -7,11 +7,11 @@ use core::ffi::CStr;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::{Errno, Result};
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 
 /// `append FILE`: adds standard input to a file in a recovery's work directory, and to no other.
-pub fn append(path: &CStr, _: Words) -> Result<()> {
+pub fn append(path: &CStr, _: Command) -> Result<()> {
     let mut components = path.to_bytes().split(|byte| *byte == b'/');
     if !components.any(|name| name.starts_with(b".kubectl-etcd-recover")) {
         return Err(Errno::PERM);
@@ -24,7 +24,7 @@ pub fn append(path: &CStr, _: Words) -> Result<()> {
 
 /// `data-end FILE`: prints an offset after which the file holds only zeros, as 8 bytes in
 /// little-endian order. etcd preallocates 64 MB for each log segment.
-pub fn data_end(path: &CStr, _: Words) -> Result<()> {
+pub fn data_end(path: &CStr, _: Command) -> Result<()> {
     let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
     let mut end = rustix::fs::fstat(&file)?.st_size as u64;
     let mut buffer = [0; 65536];

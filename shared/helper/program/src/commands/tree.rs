@@ -7,19 +7,19 @@ use rustix::fs::{AtFlags, FileType, RawDir};
 use rustix::io::{Errno, Result};
 
 use super::stat;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
 /// Protects the stack. Real data directories are much shallower.
-const DEPTH: usize = 16;
+const MAX_DEPTH: usize = 16;
 
 /// `tree DIRECTORY [--sum] [--flat] [--if-there]`: prints each entry's metadata, and then the
 /// totals. `--sum` prints only the totals, `--flat` does not recurse, and `--if-there` treats a
 /// missing directory as empty.
 ///
 /// The walk stays on one file system. It skips entries that disappear, because etcd may be running.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let Some(root) = words.get(1) else {
         return super::usage(b"tree");
     };
@@ -37,8 +37,8 @@ pub fn run(words: Words) -> i32 {
             Err(Errno::NOENT) if words.flag(c"--if-there") => return Ok(()),
             stat => stat?,
         };
-        let folder = files::open_folder(rustix::fs::CWD, root)?;
-        walk.folder(folder, &mut path, stat.st_dev, 0)
+        let directory = files::open_directory(rustix::fs::CWD, root)?;
+        walk.directory(directory, &mut path, stat.st_dev, 0)
     })();
     let line = Line::new("tree").text("path", root.to_bytes());
     match walked {
@@ -49,7 +49,7 @@ pub fn run(words: Words) -> i32 {
                 .number("disk_bytes", walk.disk_bytes)
                 .number("other_file_systems", walk.crossed)
                 .print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err(error) => {
             line.failure("walk", error).print();
@@ -68,18 +68,18 @@ struct Walk {
 }
 
 impl Walk {
-    fn folder(
+    fn directory(
         &mut self,
-        folder: OwnedFd,
+        directory: OwnedFd,
         path: &mut Path,
         device: u64,
         depth: usize,
     ) -> Result<()> {
-        if depth > DEPTH {
+        if depth > MAX_DEPTH {
             return Err(Errno::LOOP);
         }
         let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-        let mut entries = RawDir::new(folder.as_fd(), &mut buffer);
+        let mut entries = RawDir::new(directory.as_fd(), &mut buffer);
         while let Some(entry) = entries.next() {
             let entry = entry?;
             let name = entry.file_name();
@@ -88,7 +88,7 @@ impl Walk {
             }
             let length = path.len();
             path.push(name.to_bytes())?;
-            let stat = match rustix::fs::statat(&folder, name, AtFlags::SYMLINK_NOFOLLOW) {
+            let stat = match rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
                 Err(Errno::NOENT) => {
                     path.truncate(length);
                     continue;
@@ -102,16 +102,16 @@ impl Walk {
                 .saturating_mul(512);
             if !self.quiet {
                 let line = Line::new("entry").text("path", path.as_bytes());
-                match stat::facts(line, &folder, name) {
+                match stat::add_metadata(line, &directory, name) {
                     (line, Ok(())) => line.print(),
                     (_, Err(error)) => return Err(error),
                 }
             }
             if !self.flat && FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
                 if stat.st_dev == device {
-                    match files::open_folder(&folder, name) {
+                    match files::open_directory(&directory, name) {
                         Err(Errno::NOENT) => {}
-                        inner => self.folder(inner?, path, device, depth + 1)?,
+                        inner => self.directory(inner?, path, device, depth + 1)?,
                     }
                 } else {
                     self.crossed += 1;

@@ -9,5 +9,5 @@ pub fn run() -> i32 {
         .number("protocol", crate::PROTOCOL)
         .text("architecture", core::env!("HELPER_ARCH").as_bytes())
         .print();
-    crate::DONE
+    crate::SUCCESS
 }

@@ -5,14 +5,14 @@ use core::ffi::CStr;
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
 /// `write FILE --from SOURCE [--mode OCTAL] [--like OTHER] [--new]`: writes a file atomically
 /// through a temporary file. The owner and mode come from OTHER or the replaced file, and default
 /// to root and 0600. `--new` refuses to overwrite.
-pub fn run(words: Words) -> i32 {
+pub fn run(words: Command) -> i32 {
     let (Some(path), Some(source)) = (words.get(1), words.option(c"--from")) else {
         return super::usage(b"write");
     };
@@ -28,7 +28,7 @@ pub fn run(words: Words) -> i32 {
     match write(path, source, mode, like, words.flag(c"--new")) {
         Ok(bytes) => {
             line.flag("ok", true).number("bytes", bytes).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err((tried, error)) => {
             line.failure(tried, error).print();
@@ -48,21 +48,22 @@ fn write(
         .map_err(|error| ("open source", error))?;
     let model = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
     // The temporary name starts with a dot, so that the kubelet ignores it.
-    let mut beside = Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
-    beside.push(b".").map_err(|error| ("path", error))?;
+    let mut temporary =
+        Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
+    temporary.push(b".").map_err(|error| ("path", error))?;
     let name = path.to_bytes();
     let name = name
         .iter()
         .rposition(|byte| *byte == b'/')
         .and_then(|at| name.get(at + 1..))
         .unwrap_or(name);
-    beside.append(name).map_err(|error| ("path", error))?;
-    beside
+    temporary.append(name).map_err(|error| ("path", error))?;
+    temporary
         .append(b".kubectl-etcd-new")
         .map_err(|error| ("path", error))?;
-    let _ = rustix::fs::unlink(beside.as_c_str());
+    let _ = rustix::fs::unlink(temporary.as_c_str());
     let file = rustix::fs::open(
-        beside.as_c_str(),
+        temporary.as_c_str(),
         OFlags::CREATE | OFlags::EXCL | OFlags::WRONLY | OFlags::CLOEXEC,
         Mode::from_raw_mode(0o600),
     )
@@ -82,16 +83,17 @@ fn write(
             .map_err(|error| ("chmod", error))?;
         rustix::fs::fsync(&file).map_err(|error| ("fsync", error))?;
         if new {
-            files::rename_new(beside.as_c_str(), path).map_err(|error| ("rename", error))?;
+            files::rename_no_replace(temporary.as_c_str(), path)
+                .map_err(|error| ("rename", error))?;
         } else {
-            rustix::fs::rename(beside.as_c_str(), path).map_err(|error| ("rename", error))?;
+            rustix::fs::rename(temporary.as_c_str(), path).map_err(|error| ("rename", error))?;
         }
         files::sync_parent(path.to_bytes()).map_err(|error| ("fsync directory", error))?;
         Ok(bytes)
     })();
     if finished.is_err() {
         // Remove the incomplete temporary file.
-        let _ = rustix::fs::unlink(beside.as_c_str());
+        let _ = rustix::fs::unlink(temporary.as_c_str());
     }
     finished
 }

@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 
 use super::names::{AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name};
 use super::operations::{create, restarts};
-use super::plan::dormant;
-use super::put_back::{bring_back_lost, put_back};
-use super::recover::sweep;
-use super::retry::{is_passing, patiently};
-use super::watch::comes_up;
-use super::{Plan, RecreateError, Stop};
+use super::plan::without_restart;
+use super::readiness::wait_until_ready;
+use super::recover::remove_orphans;
+use super::retry::{is_transient, retry_transient};
+use super::rollback::{restore_after_engine_restart, rollback};
+use super::{Cancellation, Plan, RecreateError};
 use crate::inspect::{Source, differing_fields};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Done {
+pub struct Recreated {
     /// The ID of the new container.
     pub id: String,
     /// The name of the old container, or `None` if it was removed.
@@ -27,46 +27,46 @@ pub struct Done {
     pub warnings: Vec<String>,
 }
 
-enum Broken {
+enum StepError {
     Stopped,
     Engine(&'static str, EngineError),
-    NotUp(String),
-    NotTheSame(String),
+    NotReady(String),
+    Mismatch(String),
 }
 
-/// Re-creates a container, and restores the old one after a failure or cancellation. Calls `say`
+/// Re-creates a container, and restores the old one after a failure or cancellation. Calls `progress`
 /// with a progress line before each step.
 pub async fn recreate(
     engine: &Engine,
     plan: &Plan,
-    say: &dyn Fn(&str),
-    stop: &Stop,
-) -> Result<Done, RecreateError> {
+    progress: &dyn Fn(&str),
+    stop: &Cancellation,
+) -> Result<Recreated, RecreateError> {
     let step = |step: &str, source| RecreateError::Step {
         step: step.to_owned(),
         name: plan.name.clone(),
         source: Box::new(source),
     };
-    name_is_free(engine, plan).await?;
-    policy_can_be_set(engine, plan).await?;
+    check_name_is_free(engine, plan).await?;
+    check_policy_can_be_set(engine, plan).await?;
     // Create first, so that a missing image or invalid option fails before anything has changed.
-    say(&format!("creating the new container for \"{}\"", plan.name));
+    progress(&format!("creating the new container for \"{}\"", plan.name));
     let (time, new) = match create_next(engine, plan).await {
         Ok(made) => made,
         Err(error) => {
             // The engine may have restarted, which removes a container with --rm.
-            if let Some(old) = plan.vanishing.as_ref().filter(|_| is_passing(&error)) {
-                let back = bring_back_lost(engine, &plan.name, &old.request).await;
+            if let Some(old) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
+                let back = restore_after_engine_restart(engine, &plan.name, &old.request).await;
                 back.map_err(|error| RecreateError::Lost {
                     name: plan.name.clone(),
-                    again: old.command.clone(),
+                    create_command: old.command.clone(),
                     source: Box::new(error),
                 })?;
             }
             return Err(step("creating the new container", error));
         }
     };
-    let policy = if plan.vanishing.is_some() {
+    let policy = if plan.auto_removed.is_some() {
         AUTO_REMOVE
     } else {
         plan.policy.0.as_str()
@@ -80,23 +80,23 @@ pub async fn recreate(
         new_id: new.id.chars().take(12).collect(),
         by: plan.by.clone(),
     };
-    let broken = match steps(engine, plan, &old, say, stop).await {
-        Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, say).await,
-        Err(broken) => broken,
+    let failure = match steps(engine, plan, &old, progress, stop).await {
+        Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, progress).await,
+        Err(failure) => failure,
     };
-    say(&format!("restoring \"{}\"", plan.name));
-    put_back(engine, &old, Some(plan)).await?;
+    progress(&format!("restoring \"{}\"", plan.name));
+    rollback(engine, &old, Some(plan)).await?;
     let name = plan.name.clone();
-    Err(match broken {
-        Broken::Stopped => RecreateError::Interrupted { name },
-        Broken::Engine(what, error) => step(what, error),
-        Broken::NotUp(why) => RecreateError::NotUp { name, why },
-        Broken::NotTheSame(why) => RecreateError::NotTheSame { name, why },
+    Err(match failure {
+        StepError::Stopped => RecreateError::Interrupted { name },
+        StepError::Engine(what, error) => step(what, error),
+        StepError::NotReady(why) => RecreateError::NotReady { name, why },
+        StepError::Mismatch(why) => RecreateError::Mismatch { name, why },
     })
 }
 
 /// Refuses a new name that another container already has.
-async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
+async fn check_name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let wanted = &plan.request.name;
     if *wanted == plan.name {
         return Ok(());
@@ -104,7 +104,7 @@ async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError>
     match engine.inspect_named(wanted).await {
         Err(EngineError::NotFound { .. }) => Ok(()),
         Err(error) => Err(error.into()),
-        Ok(_) => Err(RecreateError::Unfit {
+        Ok(_) => Err(RecreateError::Refused {
             name: plan.name.clone(),
             why: format!("a container \"{wanted}\" already exists"),
             hint: "choose another `--name`".to_owned(),
@@ -114,7 +114,7 @@ async fn name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError>
 
 /// Refuses if the restart policy cannot be changed, as in Podman 4, because the old container could
 /// then restart alongside the new one. Tests this by setting the current policy.
-async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
+async fn check_policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let (policy, retries) = &plan.policy;
     if !plan.podman || !restarts(policy) {
         return Ok(());
@@ -128,7 +128,7 @@ async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateE
         // Podman returns these for an unknown API route.
         Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) => {
             let name = &plan.name;
-            Err(RecreateError::Unfit {
+            Err(RecreateError::Refused {
                 why: format!(
                     "this podman version cannot change its restart policy \"{policy}\", so the \
                      old container could restart alongside the new one"
@@ -147,7 +147,7 @@ async fn policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateE
 /// Creates the new container under a temporary name, and returns the timestamp in that name.
 /// Retries with a later timestamp if a killed or finished run used the same second.
 async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), EngineError> {
-    let request = dormant(&plan.request);
+    let request = without_restart(&plan.request);
     let mut attempt = 0;
     loop {
         let time = stamp(Timestamp::now());
@@ -178,7 +178,7 @@ async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), 
     }
 }
 
-const RENAMES: u32 = 10;
+const RENAME_ATTEMPTS: u32 = 10;
 
 /// Renames the old container. This normally precedes every other change to it, because the new name
 /// records its original state.
@@ -186,7 +186,7 @@ const RENAMES: u32 = 10;
 /// Docker 20.10 cannot rename a container that is waiting to restart, because it looks for the
 /// previous network sandbox (moby `daemon/rename.go`). Such a container is stopped first.
 async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineError> {
-    for _ in 0..RENAMES {
+    for _ in 0..RENAME_ATTEMPTS {
         let error = match engine.rename_container(id, name).await {
             Err(error) if !matches!(error, EngineError::InConflict { .. }) => error,
             done => return done,
@@ -195,7 +195,7 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
         let is = |state: &str| seen.pointer(state).and_then(Value::as_bool) == Some(true);
         if is("/State/Restarting") {
             engine.stop_container(id, None).await?;
-        } else if is_passing(&error) || seen.get("RestartCount") == Some(&json!(0)) {
+        } else if is_transient(&error) || seen.get("RestartCount") == Some(&json!(0)) {
             return Err(error);
         }
         // The container is now stopped or has restarted, so try again.
@@ -209,22 +209,22 @@ async fn steps(
     engine: &Engine,
     plan: &Plan,
     old: &InFlight,
-    say: &dyn Fn(&str),
-    stop: &Stop,
-) -> Result<(), Broken> {
-    let go_on = || {
-        if stop.is_wanted() {
-            Err(Broken::Stopped)
+    progress: &dyn Fn(&str),
+    stop: &Cancellation,
+) -> Result<(), StepError> {
+    let check_cancelled = || {
+        if stop.is_cancelled() {
+            Err(StepError::Stopped)
         } else {
             Ok(())
         }
     };
-    let at = |what: &'static str| move |error| Broken::Engine(what, error);
+    let at = |what: &'static str| move |error| StepError::Engine(what, error);
     let in_flight = in_flight_name(old);
     let mut stays_down = !restarts(&plan.policy.0);
-    if let Some(old) = &plan.vanishing {
-        say("keeping a copy of the old container, which Docker removes when it stops");
-        let mut copy = dormant(&old.request);
+    if let Some(old) = &plan.auto_removed {
+        progress("keeping a copy of the old container, which Docker removes when it stops");
+        let mut copy = without_restart(&old.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
         let made = create(engine, &in_flight, &copy, plan.all_networks).await;
@@ -239,31 +239,31 @@ async fn steps(
             stays_down = set.is_ok();
         }
     }
-    go_on()?;
+    check_cancelled()?;
     if plan.up {
-        say(&format!("stopping the old container \"{}\"", plan.name));
+        progress(&format!("stopping the old container \"{}\"", plan.name));
     }
     // Stop it even if `plan.up` is false, because someone may have started it since.
     match engine.stop_container(&plan.old_id, None).await {
-        Err(EngineError::NotFound { .. }) if plan.vanishing.is_some() => {}
+        Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
         other => other.map_err(at("stopping the old container"))?,
     }
-    if !stays_down && plan.vanishing.is_none() {
+    if !stays_down && plan.auto_removed.is_none() {
         let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
         set.map_err(at("setting the old container's restart policy"))?;
     }
-    if plan.vanishing.is_some() {
-        gone(engine, &plan.old_id)
+    if plan.auto_removed.is_some() {
+        wait_until_removed(engine, &plan.old_id)
             .await
             .map_err(at("waiting for the old container to be removed"))?;
     }
-    go_on()?;
+    check_cancelled()?;
     let renamed = engine
         .rename_container(&old.new_id, &plan.request.name)
         .await;
     renamed.map_err(at("renaming the new container"))?;
     if plan.start {
-        start(engine, plan, old, say, stop).await?;
+        start(engine, plan, old, progress, stop).await?;
     }
     let (policy, retries) = plan.new_policy();
     if restarts(&policy) {
@@ -275,12 +275,12 @@ async fn steps(
     let source = Source::fetch(engine, &old.new_id)
         .await
         .map_err(at("reading the new container"))?;
-    go_on()?;
+    check_cancelled()?;
     let fields = differing_fields(&plan.request, &source);
     if fields.is_empty() {
         Ok(())
     } else {
-        Err(Broken::NotTheSame(fields.join("; ")))
+        Err(StepError::Mismatch(fields.join("; ")))
     }
 }
 
@@ -289,24 +289,24 @@ async fn start(
     engine: &Engine,
     plan: &Plan,
     old: &InFlight,
-    say: &dyn Fn(&str),
-    stop: &Stop,
-) -> Result<(), Broken> {
-    let at = |what: &'static str| move |error| Broken::Engine(what, error);
-    say("starting the new container");
+    progress: &dyn Fn(&str),
+    stop: &Cancellation,
+) -> Result<(), StepError> {
+    let at = |what: &'static str| move |error| StepError::Engine(what, error);
+    progress("starting the new container");
     let started = engine.start_container(&old.new_id).await;
     started.map_err(at("starting the new container"))?;
-    if stop.is_wanted() {
-        return Err(Broken::Stopped);
+    if stop.is_cancelled() {
+        return Err(StepError::Stopped);
     }
-    say("waiting for it to stay up or become healthy");
+    progress("waiting for it to stay up or become healthy");
     let up = tokio::select! {
         biased;
-        () = stop.wanted() => return Err(Broken::Stopped),
-        up = comes_up(engine, &old.new_id, plan.stay_up, plan.healthy_within) => up,
+        () = stop.cancelled() => return Err(StepError::Stopped),
+        up = wait_until_ready(engine, &old.new_id, plan.stay_up, plan.healthy_within) => up,
     };
     match up.map_err(at("watching the new container"))? {
-        Some(why) => Err(Broken::NotUp(why)),
+        Some(why) => Err(StepError::NotReady(why)),
         None => Ok(()),
     }
 }
@@ -317,44 +317,47 @@ async fn finish(
     old: &InFlight,
     id: String,
     warnings: Vec<String>,
-    say: &dyn Fn(&str),
-) -> Result<Done, RecreateError> {
+    progress: &dyn Fn(&str),
+) -> Result<Recreated, RecreateError> {
     let in_flight = in_flight_name(old);
     let kept = kept_name(&old.name, &old.time);
-    let named = patiently(
+    let named = retry_transient(
         async || match engine.rename_container(&in_flight, &kept).await {
             // An earlier attempt succeeded, but its response was lost.
             Err(EngineError::NotFound { .. }) => Ok(()),
             other => other,
         },
     );
-    named.await.map_err(|error| RecreateError::NotKept {
-        rest: format!("docker rename {in_flight} {kept}"),
+    named.await.map_err(|error| RecreateError::CleanupFailed {
+        next_command: format!("docker rename {in_flight} {kept}"),
         old: in_flight.clone(),
         source: Box::new(error),
     })?;
-    sweep(engine, old).await;
+    remove_orphans(engine, old).await;
     if !plan.remove_old {
-        return Ok(Done {
+        return Ok(Recreated {
             id,
             old: Some(kept),
             warnings,
         });
     }
-    say("removing the old container");
+    progress("removing the old container");
     // Keep the volumes, which the new container may be using.
-    let removed = patiently(
-        async || match engine.remove_container(&kept, false, false).await {
-            Err(EngineError::NotFound { .. }) => Ok(()),
-            other => other,
-        },
-    );
-    removed.await.map_err(|error| RecreateError::NotKept {
-        rest: format!("docker rm {kept}"),
-        old: kept.clone(),
-        source: Box::new(error),
-    })?;
-    Ok(Done {
+    let removed =
+        retry_transient(
+            async || match engine.remove_container(&kept, false, false).await {
+                Err(EngineError::NotFound { .. }) => Ok(()),
+                other => other,
+            },
+        );
+    removed
+        .await
+        .map_err(|error| RecreateError::CleanupFailed {
+            next_command: format!("docker rm {kept}"),
+            old: kept.clone(),
+            source: Box::new(error),
+        })?;
+    Ok(Recreated {
         id,
         old: None,
         warnings,
@@ -367,7 +370,7 @@ async fn remove_unused(engine: &Engine, name: &str) {
     let _ = engine.remove_container(name, false, false).await;
 }
 
-async fn gone(engine: &Engine, id: &str) -> Result<(), EngineError> {
+async fn wait_until_removed(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..600 {
         match engine.inspect_container(id).await {
             Err(EngineError::NotFound { .. }) => return Ok(()),

@@ -20,7 +20,7 @@ impl Engine {
 
     /// Removes a network if it exists.
     pub async fn remove_network(&self, network: &str) -> Result<(), EngineError> {
-        gone(
+        ignore_not_found(
             self.delete(&format!("/networks/{}", segment(network)))
                 .await,
         )
@@ -34,30 +34,30 @@ impl Engine {
 
     /// Removes a volume if it exists.
     pub async fn remove_volume(&self, volume: &str) -> Result<(), EngineError> {
-        gone(self.delete(&format!("/volumes/{}", segment(volume))).await)
+        ignore_not_found(self.delete(&format!("/volumes/{}", segment(volume))).await)
     }
 
     /// Lists the networks that have a label, given as `key` or `key=value`.
-    pub async fn networks_with(&self, label: &str) -> Result<Vec<Value>, EngineError> {
-        let found = self.labelled("/networks", label).await?;
+    pub async fn networks_with_label(&self, label: &str) -> Result<Vec<Value>, EngineError> {
+        let found = self.list_with_label("/networks", label).await?;
         Ok(found.as_array().cloned().unwrap_or_default())
     }
 
     /// Lists the volumes that have a label, given as `key` or `key=value`.
-    pub async fn volumes_with(&self, label: &str) -> Result<Vec<Value>, EngineError> {
-        let found = self.labelled("/volumes", label).await?;
+    pub async fn volumes_with_label(&self, label: &str) -> Result<Vec<Value>, EngineError> {
+        let found = self.list_with_label("/volumes", label).await?;
         // An engine without volumes returns null.
         Ok(found["Volumes"].as_array().cloned().unwrap_or_default())
     }
 
-    async fn labelled(&self, path: &str, label: &str) -> Result<Value, EngineError> {
+    async fn list_with_label(&self, path: &str, label: &str) -> Result<Value, EngineError> {
         let filters = json!({ "label": [label] }).to_string();
         let path = format!("{path}{}", query([("filters", filters.as_str())]));
         Ok(self.call(Method::GET, &path, None).await?.json)
     }
 }
 
-fn gone(answer: Result<Value, EngineError>) -> Result<(), EngineError> {
+fn ignore_not_found(answer: Result<Value, EngineError>) -> Result<(), EngineError> {
     match answer {
         Ok(_) | Err(EngineError::NotFound { .. }) => Ok(()),
         Err(error) => Err(error),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bollard::errors::Error;
 use bollard::{ClientVersion, Docker};
 
-use super::connect::Fault;
+use super::connect::TransportError;
 use super::{Engine, EngineError, http_client};
 
 /// The newest API that bollard's types support.
@@ -13,7 +13,7 @@ const BOLLARD_API: super::ApiVersion = super::ApiVersion::new(1, 53);
 
 impl Engine {
     /// Returns a bollard client that uses this engine's connections and a common API version.
-    pub(super) async fn typed(&self, deadline: Duration) -> Result<Docker, EngineError> {
+    pub(super) async fn bollard(&self, deadline: Duration) -> Result<Docker, EngineError> {
         let version = self.api_version().await?.min(BOLLARD_API);
         let version = ClientVersion {
             major_version: usize::from(version.major),
@@ -25,35 +25,35 @@ impl Engine {
             async move {
                 http.send(request)
                     .await
-                    .map_err(|error| Error::from(std::io::Error::other(Fault(error))))
+                    .map_err(|error| Error::from(std::io::Error::other(TransportError(error))))
             }
         };
         // bollard's timeout includes the time spent connecting.
-        let seconds = (deadline + self.http.connecting()).as_secs().max(1);
+        let seconds = (deadline + self.http.connect_timeout()).as_secs().max(1);
         Docker::connect_with_custom_transport(transport, Some("http://docker"), seconds, &version)
-            .map_err(|error| self.fault_of("connecting", error))
+            .map_err(|error| self.bollard_error("connecting", error))
     }
 
     /// Converts a bollard error. `what` names the call.
-    pub(super) fn fault_of(&self, what: &str, error: Error) -> EngineError {
+    pub(super) fn bollard_error(&self, what: &str, error: Error) -> EngineError {
         match error {
             Error::DockerResponseServerError {
                 status_code,
                 message,
-            } => http_client::typed_status(status_code, what, message),
+            } => http_client::error_for_status(status_code, what, message),
             Error::RequestTimeoutError => EngineError::TimedOut {
                 host: self.host().to_owned(),
                 what: what.to_owned(),
                 seconds: self.deadline.as_secs(),
             },
-            other => match self.http.translate(&other) {
+            other => match self.http.transport_error(&other) {
                 EngineError::Connection { why, .. }
                     if matches!(
                         other,
                         Error::JsonDataError { .. } | Error::JsonSerdeError { .. }
                     ) =>
                 {
-                    EngineError::BadAnswer {
+                    EngineError::InvalidResponse {
                         what: what.to_owned(),
                         why,
                     }
@@ -64,12 +64,12 @@ impl Engine {
     }
 
     /// Runs `work`, such as reading a stream, with a timeout.
-    pub(super) async fn within<T>(
+    pub(super) async fn with_timeout<T>(
         &self,
         what: &str,
         deadline: Duration,
         work: impl Future<Output = Result<T, EngineError>>,
     ) -> Result<T, EngineError> {
-        self.http.bounded(what, deadline, work).await
+        self.http.with_timeout(what, deadline, work).await
     }
 }

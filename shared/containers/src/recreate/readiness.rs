@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
-use super::retry::patiently;
+use super::retry::retry_transient;
 use crate::inspect::mask_text;
 
 const POLL: Duration = Duration::from_millis(200);
 
-const LEAST: Duration = Duration::from_secs(120);
+const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the time that a health check needs for its start period and all its retries. A setting
 /// of zero means the engine's default (moby `daemon/health.go`).
-fn time_of_health_check(container: &Value) -> Duration {
+fn health_check_timeout(container: &Value) -> Duration {
     let number = |key: &str| {
         let check = container.pointer("/Config/Healthcheck");
         let number = check.and_then(|check| check.get(key));
@@ -25,12 +25,12 @@ fn time_of_health_check(container: &Value) -> Duration {
     let attempt = time("Interval", half_a_minute).saturating_add(time("Timeout", half_a_minute));
     let attempts = u32::try_from(number("Retries").unwrap_or(3)).unwrap_or(u32::MAX);
     let all = time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
-    all.max(LEAST)
+    all.max(MIN_HEALTH_TIMEOUT)
 }
 
 /// Waits until a started container is healthy or, without a health check, has stayed up. Returns
 /// `None` on success, or else the reason for the failure.
-pub(super) async fn comes_up(
+pub(super) async fn wait_until_ready(
     engine: &Engine,
     id: &str,
     stay_up: Duration,
@@ -38,7 +38,7 @@ pub(super) async fn comes_up(
 ) -> Result<Option<String>, EngineError> {
     let start = Instant::now();
     loop {
-        let container = match patiently(async || engine.inspect_container(id).await).await {
+        let container = match retry_transient(async || engine.inspect_container(id).await).await {
             Ok(container) => container,
             Err(EngineError::NotFound { .. }) => {
                 return Ok(Some("it exited and was removed".to_owned()));
@@ -49,18 +49,18 @@ pub(super) async fn comes_up(
         if running != Some(true) {
             let code = container.pointer("/State/ExitCode").and_then(Value::as_i64);
             let code = code.unwrap_or_default();
-            let last = last_words(engine, id).await;
+            let last = log_excerpt(engine, id).await;
             return Ok(Some(format!("it stopped with exit code {code}{last}")));
         }
         let health = container
             .pointer("/State/Health/Status")
             .and_then(Value::as_str);
-        let healthy_within = healthy_within.unwrap_or_else(|| time_of_health_check(&container));
+        let healthy_within = healthy_within.unwrap_or_else(|| health_check_timeout(&container));
         match health {
             None | Some("none" | "") if start.elapsed() >= stay_up => return Ok(None),
             Some("healthy") => return Ok(None),
             Some("unhealthy") => {
-                let last = last_words(engine, id).await;
+                let last = log_excerpt(engine, id).await;
                 return Ok(Some(format!("it is unhealthy{last}")));
             }
             Some("starting") if start.elapsed() >= healthy_within => {
@@ -75,7 +75,7 @@ pub(super) async fn comes_up(
 }
 
 /// Formats the last lines of a container's log as the suffix of an error message.
-async fn last_words(engine: &Engine, id: &str) -> String {
+async fn log_excerpt(engine: &Engine, id: &str) -> String {
     match engine.logs_tail(id, 3, None).await {
         Ok(lines) if !lines.is_empty() => {
             let texts: Vec<String> = lines
@@ -99,7 +99,7 @@ mod tests {
         const SECOND: u64 = 1_000_000_000;
         let seconds = |check| {
             let container = json!({ "Config": { "Healthcheck": check } });
-            time_of_health_check(&container).as_secs()
+            health_check_timeout(&container).as_secs()
         };
         let slow = json!({"Interval": 300 * SECOND, "Timeout": 10 * SECOND, "Retries": 2, "StartPeriod": 60 * SECOND});
         assert_eq!(seconds(slow), 60 + 2 * 310);

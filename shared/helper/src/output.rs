@@ -192,7 +192,7 @@ pub enum Outcome {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the helper binary printed an unexpected line: {0:?}")]
-pub struct NotALine(pub String);
+pub struct UnexpectedLine(pub String);
 
 #[derive(Deserialize)]
 struct Envelope {
@@ -214,16 +214,16 @@ struct Envelope {
 }
 
 /// Parses the helper's output, and fails on any line that is not in its format.
-pub fn parse(text: &str) -> Result<Vec<Outcome>, NotALine> {
+pub fn parse(text: &str) -> Result<Vec<Outcome>, UnexpectedLine> {
     text.lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())
-        .map(one)
+        .map(parse_line)
         .collect()
 }
 
-fn one(line: &str) -> Result<Outcome, NotALine> {
-    let bad = || NotALine(line.chars().take(200).collect());
+fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
+    let bad = || UnexpectedLine(line.chars().take(200).collect());
     let envelope: Envelope = serde_json::from_str(line).map_err(|_| bad())?;
     if envelope.did == "usage" {
         return Ok(Outcome::Usage);

@@ -7,28 +7,28 @@ use super::operations::restart_policy;
 
 /// Whether a container has run, according to its inspect data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum RunState {
     /// The container never ran or is being removed, so removing it loses nothing.
     Unused,
     /// The container is running, paused or restarting.
-    Runs,
+    Running,
     /// The container has stopped, or its state is unknown.
-    Ended,
+    Exited,
 }
 
-pub(super) fn life(container: &Value) -> Life {
+pub(super) fn run_state(container: &Value) -> RunState {
     let is = |state: &&str| container.pointer(state) == Some(&json!(true));
     let status = container.pointer("/State/Status").and_then(Value::as_str);
     if ["/State/Running", "/State/Paused", "/State/Restarting"]
         .iter()
         .any(is)
     {
-        return Life::Runs;
+        return RunState::Running;
     }
     match status {
         // "configured" and "initialized" are Podman's states.
-        Some("created" | "configured" | "initialized" | "removing" | "dead") => Life::Unused,
-        _ => Life::Ended,
+        Some("created" | "configured" | "initialized" | "removing" | "dead") => RunState::Unused,
+        _ => RunState::Exited,
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool 
 }
 
 /// Converts a "not found" error to `None`.
-pub(super) fn if_there<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+pub(super) fn if_exists<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
     match answer {
         Ok(found) => Ok(Some(found)),
         Err(EngineError::NotFound { .. }) => Ok(None),
@@ -57,15 +57,15 @@ mod tests {
 
     #[test]
     fn only_what_never_ran_is_unused() {
-        let state = |state| life(&json!({ "State": state }));
-        assert_eq!(state(json!({"Status": "created"})), Life::Unused);
-        assert_eq!(state(json!({"Status": "dead"})), Life::Unused);
+        let state = |state| run_state(&json!({ "State": state }));
+        assert_eq!(state(json!({"Status": "created"})), RunState::Unused);
+        assert_eq!(state(json!({"Status": "dead"})), RunState::Unused);
         for up in ["Running", "Paused", "Restarting"] {
-            assert_eq!(state(json!({ up: true, "Status": "x" })), Life::Runs);
+            assert_eq!(state(json!({ up: true, "Status": "x" })), RunState::Running);
         }
-        assert_eq!(state(json!({"Status": "exited"})), Life::Ended);
+        assert_eq!(state(json!({"Status": "exited"})), RunState::Exited);
         // An unknown state must not count as unused.
-        assert_eq!(state(json!(null)), Life::Ended);
+        assert_eq!(state(json!(null)), RunState::Exited);
     }
 
     #[test]

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 /// The limit for a network lookup, after which completion uses local data. A user notices a pause
 /// of 300 ms.
-pub const PATIENCE: Duration = Duration::from_millis(250);
+pub const LOOKUP_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Runs a future on a new runtime, and returns `None` after [`PATIENCE`].
-pub fn within<T>(future: impl Future<Output = Option<T>>) -> Option<T> {
+/// Runs a future on a new runtime, and returns `None` after [`LOOKUP_TIMEOUT`].
+pub fn run_with_timeout<T>(future: impl Future<Output = Option<T>>) -> Option<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .ok()?;
-    let answer = runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await });
+    let answer = runtime.block_on(async { tokio::time::timeout(LOOKUP_TIMEOUT, future).await });
     // Dropping the runtime would wait for a hanging DNS lookup.
     runtime.shutdown_background();
     answer.ok().flatten()
@@ -25,7 +25,7 @@ mod tests {
 
     #[test]
     fn what_does_not_come_is_not_waited_for() {
-        assert_eq!(within(async { Some(1) }), Some(1));
-        assert_eq!(within(std::future::pending::<Option<u8>>()), None);
+        assert_eq!(run_with_timeout(async { Some(1) }), Some(1));
+        assert_eq!(run_with_timeout(std::future::pending::<Option<u8>>()), None);
     }
 }

@@ -7,36 +7,36 @@ use serde_json::Value;
 
 use super::error::RehearsalError;
 
-pub struct Said {
+pub struct ContainerOutput {
     pub code: i64,
     /// The combined stdout and stderr.
     pub text: String,
 }
 
-const LINES: u32 = 200;
+const MAX_OUTPUT_LINES: u32 = 200;
 
 /// Creates a container, calls `prepare` with its ID, runs it to completion and removes it.
-pub async fn once(
+pub async fn run_once(
     engine: &Engine,
     request: &Value,
     deadline: Duration,
     prepare: impl AsyncFnOnce(&str) -> Result<(), RehearsalError>,
-) -> Result<Said, RehearsalError> {
+) -> Result<ContainerOutput, RehearsalError> {
     let id = engine.create_container(None, request).await?.id;
-    let ran: Result<Said, RehearsalError> = async {
+    let ran: Result<ContainerOutput, RehearsalError> = async {
         prepare(&id).await?;
         engine.start_container(&id).await?;
         let ended = engine.wait_container(&id, false, deadline).await?;
-        let lines = engine.logs_tail(&id, LINES, None).await?;
+        let lines = engine.logs_tail(&id, MAX_OUTPUT_LINES, None).await?;
         let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
-        Ok(Said {
+        Ok(ContainerOutput {
             code: ended.code,
             text: lines.join("\n"),
         })
     }
     .await;
     let removed = engine.remove_container(&id, true, true).await;
-    let said = ran?;
+    let output = ran?;
     removed?;
-    Ok(said)
+    Ok(output)
 }

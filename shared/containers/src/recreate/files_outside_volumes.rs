@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 /// Directories that hold no persistent data.
-const PASSING: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/proc", "/sys"];
+const TRANSIENT_DIRECTORIES: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/proc", "/sys"];
 
 /// Lists the paths in `docker diff` that would be lost with the container, because they are outside
 /// its volumes. A new directory is listed without its contents.
-pub fn own_files(changes: &Value, container: &Value) -> Vec<String> {
+pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> {
     const ADDED: u64 = 1;
     const REMOVED: u64 = 2;
     let kind = |change: &Value| change.get("Kind").and_then(Value::as_u64);
@@ -55,7 +55,11 @@ pub fn own_files(changes: &Value, container: &Value) -> Vec<String> {
         .filter(|path| !in_added(path))
         // The engine itself creates mount points and their parents.
         .filter(|path| !mounted.iter().any(|at| at == path || above(path, at)))
-        .filter(|path| !PASSING.iter().any(|at| at == path || above(at, path)))
+        .filter(|path| {
+            !TRANSIENT_DIRECTORIES
+                .iter()
+                .any(|at| at == path || above(at, path))
+        })
         .collect()
 }
 
@@ -85,8 +89,11 @@ mod tests {
         ]);
         let container =
             json!({ "Mounts": [{ "Destination": "/data" }, { "Destination": "/mnt/one" }] });
-        let found = own_files(&changes, &container);
+        let found = files_outside_volumes(&changes, &container);
         assert_eq!(found, ["/var/lib/etcd", "/etc/app.conf"]);
-        assert_eq!(own_files(&Value::Null, &container), Vec::<String>::new());
+        assert_eq!(
+            files_outside_volumes(&Value::Null, &container),
+            Vec::<String>::new()
+        );
     }
 }

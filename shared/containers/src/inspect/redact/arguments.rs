@@ -8,7 +8,7 @@ use super::text::mask_user;
 
 /// The short password options of programs that health checks and backups commonly run. Other
 /// programs use the same options differently, as in `docker run -p 80:80`.
-const SHORT: &[(&str, &[&str])] = &[
+const PASSWORD_OPTIONS: &[(&str, &[&str])] = &[
     (
         "-p",
         &[
@@ -45,7 +45,7 @@ const SHORT: &[(&str, &[&str])] = &[
 
 /// What the next word of a command line is expected to hold.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum Expected {
     #[default]
     Plain,
     Secret,
@@ -55,35 +55,35 @@ pub(super) enum Next {
 
 /// The state of a scan through a command line.
 #[derive(Default)]
-pub(super) struct Words {
-    pub next: Next,
+pub(super) struct ArgumentScanner {
+    pub next: Expected,
     /// The current program's short password option.
     short: Option<&'static str>,
     /// Whether the last word was an option, so that the next may be a value instead of a program.
-    is_behind_option: bool,
+    follows_option: bool,
 }
 
-impl Words {
+impl ArgumentScanner {
     /// Advances the scan by one word.
     pub fn read(&mut self, word: &str) {
         self.next = if self.short == Some(word) {
-            Next::Secret
+            Expected::Secret
         } else {
-            next_of(word)
+            expected_after(word)
         };
-        if !self.is_behind_option {
+        if !self.follows_option {
             self.short = short_option(word).or(self.short);
         }
-        self.is_behind_option = word.starts_with('-');
+        self.follows_option = word.starts_with('-');
     }
 
     pub fn end_command(&mut self) {
         self.short = None;
-        self.is_behind_option = false;
+        self.follows_option = false;
     }
 
     /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
-    pub fn glued(&self, word: &str) -> Option<String> {
+    pub fn mask_attached(&self, word: &str) -> Option<String> {
         let password = self.short.filter(|short| word.len() > short.len());
         if let Some(short) = password.filter(|short| word.starts_with(short)) {
             return Some(format!("{short}{MASK}"));
@@ -103,18 +103,18 @@ impl Words {
 fn short_option(word: &str) -> Option<&'static str> {
     let (folder, program) = word.rsplit_once('/').unwrap_or(("bin", word));
     let known = |(_, programs): &&(_, &[&str])| programs.contains(&program);
-    let (option, _) = SHORT.iter().find(known)?;
+    let (option, _) = PASSWORD_OPTIONS.iter().find(known)?;
     // `/var/lib/mysql` is not a program.
     folder.ends_with("bin").then_some(option)
 }
 
 /// Returns what the word after `word` is expected to hold.
-pub(super) fn next_of(word: &str) -> Next {
+pub(super) fn expected_after(word: &str) -> Expected {
     match word {
-        "-U" | "--user" | "--proxy-user" => Next::Login,
-        _ if is_cluster_with_u(word) => Next::Login,
-        _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => Next::Secret,
-        _ => Next::Plain,
+        "-U" | "--user" | "--proxy-user" => Expected::Login,
+        _ if is_cluster_with_u(word) => Expected::Login,
+        _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => Expected::Secret,
+        _ => Expected::Plain,
     }
 }
 

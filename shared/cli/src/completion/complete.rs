@@ -21,7 +21,7 @@ pub(super) fn shell_files(_: &OsStr) -> Vec<CompletionCandidate> {
 
 /// Completes `words` in cobra's protocol: one `CANDIDATE<tab>DESCRIPTION` per line, and then
 /// `:DIRECTIVE`. A failure gives no candidates, so that no error appears at the prompt.
-pub fn answer(mut command: Command, words: &[OsString]) -> String {
+pub fn complete(mut command: Command, words: &[OsString]) -> String {
     let mut args = vec![OsString::from(command.get_name())];
     args.extend_from_slice(words);
     if words.is_empty() {
@@ -32,8 +32,8 @@ pub fn answer(mut command: Command, words: &[OsString]) -> String {
         .last()
         .map(|word| word.to_string_lossy().into_owned())
         .unwrap_or_default();
-    let folder = std::env::current_dir().ok();
-    let candidates = clap_complete::engine::complete(&mut command, args, at, folder.as_deref());
+    let directory = std::env::current_dir().ok();
+    let candidates = clap_complete::engine::complete(&mut command, args, at, directory.as_deref());
     render(&candidates.unwrap_or_default(), &word)
 }
 
@@ -94,7 +94,7 @@ mod tests {
             .arg(Arg::new("file").long("file").value_hint(ValueHint::AnyPath))
             .subcommand(Command::new("logs").about("Diagnose a log"));
         let words: Vec<OsString> = words.iter().map(OsString::from).collect();
-        answer(attach(command, &|_| None), &words)
+        complete(attach(command, &|_| None), &words)
     }
 
     #[test]

@@ -5,10 +5,10 @@ use std::time::Duration;
 use docker_client::{ApiVersion, Engine, EngineError};
 use serde_json::json;
 
-use super::life::{Life, id_of, if_there, life};
 use super::names::{AUTO_REMOVE, InFlight, in_flight_name};
 use super::operations::{connect_missing, create, ensure_restart_policy};
-use super::retry::{is_passing, patiently};
+use super::retry::{is_transient, retry_transient};
+use super::state::{RunState, id_of, if_exists, run_state};
 use super::{Plan, RecreateError};
 use crate::inspect::{Request, Source};
 
@@ -18,41 +18,41 @@ use crate::inspect::{Request, Source};
 /// A run that rolls back its own work passes `plan`. It knows that nobody else has used the new
 /// container. It also has the settings of a container with `--rm`, which an engine restart can
 /// remove before it has been copied.
-pub(super) async fn put_back(
+pub(super) async fn rollback(
     engine: &Engine,
     old: &InFlight,
     plan: Option<&Plan>,
 ) -> Result<(), RecreateError> {
-    let saved = plan.and_then(|plan| plan.vanishing.as_ref());
+    let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
     let back = async || -> Result<(), EngineError> {
         match plan {
             Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
             None => remove_unused(engine, old).await?,
         }
         if old.policy == AUTO_REMOVE {
-            return bring_back_vanished(engine, old, saved.map(|saved| &saved.request)).await;
+            return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
         }
-        let id = take_back(engine, old).await?;
+        let id = restore_name_and_policy(engine, old).await?;
         if old.up {
             keep_running(engine, &id).await
         } else {
             Ok(())
         }
     };
-    stubbornly(back)
+    retry_with_backoff(back)
         .await
-        .map_err(|error| RecreateError::NotBack {
+        .map_err(|error| RecreateError::RollbackFailed {
             name: old.name.clone(),
             old: in_flight_name(old),
-            again: saved.map(|saved| saved.command.clone()),
+            create_command: saved.map(|saved| saved.command.clone()),
             source: Box::new(error),
         })
 }
 
 /// Restores the old container's restart policy and name, and returns its ID.
-async fn take_back(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
+async fn restore_name_and_policy(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
     let in_flight = in_flight_name(old);
-    let Some(found) = if_there(engine.inspect_container(&in_flight).await)? else {
+    let Some(found) = if_exists(engine.inspect_container(&in_flight).await)? else {
         // The container was never renamed, or has already been renamed back.
         let found = engine.inspect_named(&old.name).await?;
         return Ok(id_of(&found).to_owned());
@@ -64,13 +64,13 @@ async fn take_back(engine: &Engine, old: &InFlight) -> Result<String, EngineErro
 }
 
 /// Restores a container with `--rm` that an engine restart removed before the run changed it.
-pub(super) async fn bring_back_lost(
+pub(super) async fn restore_after_engine_restart(
     engine: &Engine,
     name: &str,
     saved: &Request,
 ) -> Result<(), EngineError> {
-    stubbornly(async || {
-        let id = match if_there(engine.inspect_named(name).await)? {
+    retry_with_backoff(async || {
+        let id = match if_exists(engine.inspect_named(name).await)? {
             Some(found) => id_of(&found).to_owned(),
             None => {
                 let all_networks = takes_all_networks(engine).await?;
@@ -83,12 +83,12 @@ pub(super) async fn bring_back_lost(
 }
 
 /// Tries up to five times, because the new container's ports and addresses may be released late.
-async fn stubbornly(
+async fn retry_with_backoff(
     mut work: impl AsyncFnMut() -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
     let mut attempt = 0;
     loop {
-        let done = patiently(&mut work).await;
+        let done = retry_transient(&mut work).await;
         if done.is_ok() || attempt == 4 {
             return done;
         }
@@ -98,7 +98,7 @@ async fn stubbornly(
 }
 
 /// How long a container that was started must run to count as running.
-const MOMENT: Duration = Duration::from_millis(600);
+const MIN_UPTIME: Duration = Duration::from_millis(600);
 
 async fn takes_all_networks(engine: &Engine) -> Result<bool, EngineError> {
     Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
@@ -109,8 +109,8 @@ async fn takes_all_networks(engine: &Engine) -> Result<bool, EngineError> {
 async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..8 {
         engine.start_container(id).await?;
-        tokio::time::sleep(MOMENT).await;
-        if life(&engine.inspect_container(id).await?) == Life::Runs {
+        tokio::time::sleep(MIN_UPTIME).await;
+        if run_state(&engine.inspect_container(id).await?) == RunState::Running {
             return Ok(());
         }
     }
@@ -120,10 +120,10 @@ async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
 
 /// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
 async fn remove_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
-    match if_there(engine.inspect_container(&old.new_id).await)? {
-        Some(new) if life(&new) == Life::Unused => {
+    match if_exists(engine.inspect_container(&old.new_id).await)? {
+        Some(new) if run_state(&new) == RunState::Unused => {
             // Without force, the engine refuses if someone has just started the container.
-            if_there(engine.remove_container(&old.new_id, false, false).await).map(drop)
+            if_exists(engine.remove_container(&old.new_id, false, false).await).map(drop)
         }
         _ => Ok(()),
     }
@@ -135,11 +135,11 @@ async fn remove_new(
     old: &InFlight,
     fresh_volumes: bool,
 ) -> Result<(), EngineError> {
-    let new = if_there(engine.inspect_container(&old.new_id).await)?;
-    if new.is_some_and(|new| life(&new) == Life::Runs) {
+    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
+    if new.is_some_and(|new| run_state(&new) == RunState::Running) {
         // Stop it gracefully, because it may be writing to the old container's volumes.
         match engine.stop_container(&old.new_id, None).await {
-            Err(error) if is_passing(&error) => return Err(error),
+            Err(error) if is_transient(&error) => return Err(error),
             _ => {}
         }
     }
@@ -152,7 +152,7 @@ async fn remove_new(
         Err(error) => return Err(error),
     }
     for _ in 0..100 {
-        match if_there(engine.inspect_container(&old.new_id).await)? {
+        match if_exists(engine.inspect_container(&old.new_id).await)? {
             None => return Ok(()),
             Some(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
@@ -162,18 +162,23 @@ async fn remove_new(
 }
 
 /// Restores a container with `--rm` from the saved request, or else from its stopped copy.
-async fn bring_back_vanished(
+async fn restore_auto_removed(
     engine: &Engine,
     old: &InFlight,
     saved: Option<&Request>,
 ) -> Result<(), EngineError> {
     let copy = in_flight_name(old);
-    let found = if_there(engine.inspect_named(&old.name).await)?;
+    let found = if_exists(engine.inspect_named(&old.name).await)?;
     // A container that never ran comes from an earlier rollback, and may be incomplete.
     let request = match saved {
-        _ if found.as_ref().is_some_and(|one| life(one) != Life::Unused) => None,
+        _ if found
+            .as_ref()
+            .is_some_and(|one| run_state(one) != RunState::Unused) =>
+        {
+            None
+        }
         Some(saved) => Some(saved.clone()),
-        None => of_copy(engine, &copy).await?,
+        None => request_from_copy(engine, &copy).await?,
     };
     // The original container may have just stopped and be about to be removed.
     let is_old = found.is_some() && request.is_none();
@@ -194,21 +199,21 @@ async fn bring_back_vanished(
     };
     if old.up {
         engine.start_container(&id).await?;
-        tokio::time::sleep(MOMENT).await;
+        tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
-            Ok(now) if life(&now) == Life::Runs => {}
+            Ok(now) if run_state(&now) == RunState::Running => {}
             Err(EngineError::NotFound { .. }) if !is_old => return Ok(()),
             other => return other.map(drop),
         }
     }
     // Do not force the removal, in case someone has started the copy.
-    if_there(engine.remove_container(&copy, false, false).await).map(drop)
+    if_exists(engine.remove_container(&copy, false, false).await).map(drop)
 }
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.
-async fn of_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
-    let Some(source) = if_there(Source::fetch(engine, copy).await)? else {
+async fn request_from_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
+    let Some(source) = if_exists(Source::fetch(engine, copy).await)? else {
         return Ok(None);
     };
     let mut request = Request::from_source(&source);

@@ -5,9 +5,9 @@ use std::path::Path;
 
 /// Returns the space available on a directory's file system, or `None` on systems other than Unix.
 #[cfg(unix)]
-pub fn free_bytes(folder: &Path) -> io::Result<Option<u64>> {
-    let free =
-        rustix::fs::statvfs(folder).map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))?;
+pub fn free_bytes(directory: &Path) -> io::Result<Option<u64>> {
+    let free = rustix::fs::statvfs(directory)
+        .map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))?;
     Ok(Some(free))
 }
 

@@ -8,16 +8,16 @@ pub fn user_name() -> String {
     let mut values = known.iter().filter_map(|name| std::env::var(name).ok());
     values
         .find(|value| !value.is_empty())
-        .unwrap_or_else(nameless)
+        .unwrap_or_else(fallback_user_name)
 }
 
 #[cfg(unix)]
-fn nameless() -> String {
+fn fallback_user_name() -> String {
     format!("uid {}", rustix::process::getuid().as_raw())
 }
 
 #[cfg(not(unix))]
-fn nameless() -> String {
+fn fallback_user_name() -> String {
     "somebody".to_owned()
 }
 

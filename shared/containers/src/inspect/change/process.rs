@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::environment::{key, of_image, own};
+use super::environment::{container_env, image_env, key};
 use crate::inspect::Source;
 use crate::inspect::json::at;
-use crate::inspect::merge::{env_asked_for, strings};
+use crate::inspect::merge::{requested_env, strings};
 
 /// The settings that start a container's process, including those inherited from its image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct StartWords {
+pub struct ProcessConfig {
     /// `Config.Entrypoint`, which may be empty.
     pub entrypoint: Vec<String>,
     /// `Config.Cmd`.
@@ -22,19 +22,19 @@ pub struct StartWords {
     pub environment: Vec<String>,
 }
 
-pub fn start_words(source: &Source) -> StartWords {
+pub fn process_config(source: &Source) -> ProcessConfig {
     let config = at(&source.container, "Config");
     let list = |key| strings(at(config, key)).unwrap_or_default();
-    StartWords {
+    ProcessConfig {
         entrypoint: list("Entrypoint"),
         command: list("Cmd"),
-        environment: own(source),
+        environment: container_env(source),
     }
 }
 
 /// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
 /// image's variables that `words` omits are unset.
-pub fn set_start_words(source: &mut Source, words: &StartWords) {
+pub fn set_process_config(source: &mut Source, words: &ProcessConfig) {
     let environment = environment(source, &words.environment);
     let Some(config) = source
         .container
@@ -58,8 +58,8 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
 
 /// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
 fn environment(source: &Source, wanted: &[String]) -> Vec<String> {
-    let (before, image) = (own(source), of_image(source));
-    let (asked, _) = env_asked_for(&before, &image);
+    let (before, image) = (container_env(source), image_env(source));
+    let (asked, _) = requested_env(&before, &image);
     let old: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
     let new: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
     let (kept, added): (Vec<&String>, Vec<&String>) =
@@ -104,22 +104,22 @@ mod tests {
     #[test]
     fn the_same_words_change_nothing() {
         let mut same = source();
-        let words = start_words(&same);
-        set_start_words(&mut same, &words);
+        let words = process_config(&same);
+        set_process_config(&mut same, &words);
         assert_eq!(same, source());
     }
 
     #[test]
     fn what_the_image_sets_can_be_taken_away_and_the_rest_is_not_pinned() {
         let mut changed = source();
-        let mut words = start_words(&changed);
+        let mut words = process_config(&changed);
         words.command.push("d".to_owned());
         words
             .environment
             .retain(|entry| !entry.starts_with("FORCE="));
         words.environment.retain(|entry| entry != "A=1");
         words.environment.push("C=3".to_owned());
-        set_start_words(&mut changed, &words);
+        set_process_config(&mut changed, &words);
         let request = Request::from_source(&changed);
         assert_eq!(request.config["Env"], json!(["B=2", "C=3", "FORCE"]));
         assert_eq!(request.config["Cmd"], json!(["a", "b", "d"]));

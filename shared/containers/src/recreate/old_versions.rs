@@ -21,7 +21,7 @@ pub async fn removable(
     };
     let list = engine.list_containers(&filter).await?;
     let mut kept: Vec<(String, String)> = Vec::new();
-    let mine = list.iter().filter_map(kept_one);
+    let mine = list.iter().filter_map(parse_old_version);
     for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {
         if ran_since(&engine.inspect_container(&name).await?, &time) {
             warn(&format!(
@@ -34,14 +34,14 @@ pub async fn removable(
     }
     kept.sort();
     for (name, of) in &kept {
-        refuse_the_last(engine, name, of).await?;
+        refuse_last_version(engine, name, of).await?;
     }
     Ok(kept.into_iter().map(|(name, _)| name).collect())
 }
 
 /// Returns the current name, original name and timestamp of a stopped container that a run kept.
 /// Skips aliases from links, which contain a slash and can appear anywhere among the names.
-fn kept_one(container: &Value) -> Option<(String, String, String)> {
+fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
     let state = container.get("State").and_then(Value::as_str);
     if matches!(state, Some("running" | "paused" | "restarting")) {
         return None;
@@ -55,7 +55,7 @@ fn kept_one(container: &Value) -> Option<(String, String, String)> {
 }
 
 /// Refuses to remove an old version that is the only remaining record of a container's settings.
-async fn refuse_the_last(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
+async fn refuse_last_version(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
     match engine.inspect_named(of).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn a_kept_one_is_found_by_any_of_its_names() {
         let kept = "/web-before-20261122T100000Z";
-        let found = |names, state| kept_one(&json!({ "Names": names, "State": state }));
+        let found = |names, state| parse_old_version(&json!({ "Names": names, "State": state }));
         let own = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
         let own = Some(own.into());
         assert_eq!(found(json!(["/app/db", kept]), "exited"), own);

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// Lists the published ports whose host port the engine assigned, such as `80/tcp at 32768`. They
 /// change when the container is re-created or restarted.
-pub fn chosen_ports(container: &Value) -> Vec<String> {
+pub fn assigned_ports(container: &Value) -> Vec<String> {
     let bound = |list: Option<&Value>| -> BTreeSet<String> {
         let list = list.and_then(Value::as_array).into_iter().flatten();
         let ports = list.filter_map(|one| one.get("HostPort")?.as_str());
@@ -49,9 +49,9 @@ mod tests {
                 "83/tcp": at("32769"), "84/tcp": null } },
         });
         assert_eq!(
-            chosen_ports(&container),
+            assigned_ports(&container),
             ["81/tcp at 32768", "83/tcp at 32769"]
         );
-        assert_eq!(chosen_ports(&json!({})), Vec::<String>::new());
+        assert_eq!(assigned_ports(&json!({})), Vec::<String>::new());
     }
 }

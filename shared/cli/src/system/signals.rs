@@ -3,7 +3,7 @@
 /// Waits for SIGINT, SIGTERM or SIGHUP. A signal whose handler cannot be installed kills the
 /// process.
 #[cfg(unix)]
-pub async fn stopped() {
+pub async fn shutdown_signal() {
     use std::io::IsTerminal as _;
     use tokio::signal::unix::{SignalKind, signal};
     let next = |kind| async move {
@@ -24,7 +24,7 @@ pub async fn stopped() {
 }
 
 #[cfg(not(unix))]
-pub async fn stopped() {
+pub async fn shutdown_signal() {
     if tokio::signal::ctrl_c().await.is_err() {
         std::future::pending::<()>().await;
     }
