@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use docker_client::{Engine, EngineError, ListFilter, Reply};
+use docker_client::{Engine, EngineError, Reply};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
@@ -25,11 +25,7 @@ impl Source {
 
     /// Fetches every container, skipping those that are removed in the meantime.
     pub async fn fetch_all(engine: &Engine) -> Result<Vec<Self>, EngineError> {
-        let filter = ListFilter {
-            all: true,
-            ..ListFilter::default()
-        };
-        let list = engine.list_containers(&filter).await?;
+        let list = engine.all_containers().await?;
         let ids: Vec<String> = list
             .iter()
             .map(|container| text(container, "Id").to_owned())

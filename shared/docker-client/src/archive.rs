@@ -14,29 +14,9 @@ use super::engine::{query, segment};
 use super::tar_entries::{self, ArchiveEntry};
 use super::{Engine, EngineError};
 
-/// The metadata of a path in a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PathStat {
-    /// The last part of the path.
-    pub name: String,
-    /// For a directory, this is the size that its file system reports.
-    pub size_bytes: u64,
-    /// Go's file mode: the low nine bits are permissions, bit 31 marks a directory, and bit 27 a
-    /// link.
-    pub mode: u32,
-    /// Empty unless the path is a symbolic link.
-    pub link_target: String,
-}
-
-impl PathStat {
-    pub fn is_dir(&self) -> bool {
-        self.mode & (1 << 31) != 0
-    }
-}
-
 impl Engine {
-    /// Returns the metadata of `path` in a running or stopped container.
-    pub async fn archive_stat(&self, container: &str, path: &str) -> Result<PathStat, EngineError> {
+    /// Returns the size in bytes of `path` in a running or stopped container.
+    pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
         let url = format!(
             "/containers/{}/archive{}",
             segment(container),
@@ -62,19 +42,7 @@ impl Engine {
             .decode(header.as_bytes())
             .map_err(|error| bad(&error.to_string()))?;
         let json: Value = serde_json::from_slice(&json).map_err(|error| bad(&error.to_string()))?;
-        let text = |key: &str| {
-            json.get(key)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-                .to_owned()
-        };
-        let number = |key: &str| json.get(key).and_then(Value::as_u64).unwrap_or_default();
-        Ok(PathStat {
-            name: text("name"),
-            size_bytes: number("size"),
-            mode: u32::try_from(number("mode")).unwrap_or_default(),
-            link_target: text("linkTarget"),
-        })
+        Ok(json["size"].as_u64().unwrap_or_default())
     }
 
     /// Streams `path` from a running or stopped container as a tar archive.
@@ -120,7 +88,7 @@ impl Engine {
                 why: error.to_string(),
             })
         };
-        self.with_timeout("archive", self.deadline, work).await
+        self.http.with_timeout("archive", self.deadline, work).await
     }
 
     /// Streams a tar archive into the directory `path`. `deadline` covers the whole upload.

@@ -62,14 +62,4 @@ impl Engine {
             },
         }
     }
-
-    /// Runs `work`, such as reading a stream, with a timeout.
-    pub(super) async fn with_timeout<T>(
-        &self,
-        what: &str,
-        deadline: Duration,
-        work: impl Future<Output = Result<T, EngineError>>,
-    ) -> Result<T, EngineError> {
-        self.http.with_timeout(what, deadline, work).await
-    }
 }

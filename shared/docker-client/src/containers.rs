@@ -20,6 +20,15 @@ pub struct ListFilter {
 }
 
 impl Engine {
+    /// Lists every container, including stopped ones.
+    pub async fn all_containers(&self) -> Result<Vec<Value>, EngineError> {
+        let filter = ListFilter {
+            all: true,
+            filters: Vec::new(),
+        };
+        self.list_containers(&filter).await
+    }
+
     /// Lists containers as `docker ps` does, with one JSON object for each.
     pub async fn list_containers(&self, filter: &ListFilter) -> Result<Vec<Value>, EngineError> {
         let mut filters = serde_json::Map::new();
@@ -72,11 +81,7 @@ impl Engine {
     /// Inspects a container by its exact name. The engine's own lookup falls back to ID prefixes,
     /// which names such as `db` or `cafe` can match.
     pub async fn inspect_named(&self, name: &str) -> Result<Value, EngineError> {
-        let filter = ListFilter {
-            all: true,
-            ..ListFilter::default()
-        };
-        let list = self.list_containers(&filter).await?;
+        let list = self.all_containers().await?;
         match id_of(&list, name) {
             Some(id) => self.inspect_container(id).await,
             None => Err(EngineError::NotFound {

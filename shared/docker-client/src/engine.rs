@@ -29,8 +29,6 @@ pub struct Engine {
 /// An engine's unmodified JSON response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reply {
-    /// HTTP status (2xx or 304).
-    pub status: u16,
     /// The newest API version that the engine supports, from the `Api-Version` header.
     pub api_version: Option<ApiVersion>,
     /// The header `Server`, such as `Docker/20.10.24+dfsg1 (linux)`.
@@ -137,11 +135,6 @@ impl Engine {
     /// Returns `docker info`, which includes the defaults, root directory and cgroup version.
     pub async fn info(&self) -> Result<Value, EngineError> {
         self.get_json("/info").await
-    }
-
-    /// Returns the server part of `docker version`.
-    pub async fn version(&self) -> Result<Value, EngineError> {
-        self.get_json("/version").await
     }
 }
 

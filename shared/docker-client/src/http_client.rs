@@ -163,7 +163,6 @@ impl Http {
                 })?
             };
             Ok(Reply {
-                status: parts.status.as_u16(),
                 api_version,
                 server,
                 json,

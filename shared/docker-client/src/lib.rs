@@ -25,11 +25,10 @@ mod resolve;
 mod tar_entries;
 
 pub use api_version::ApiVersion;
-pub use archive::PathStat;
 pub use connect::TunnelStream;
 pub use containers::ListFilter;
 pub use context_names::context_names;
-pub use engine::{Engine, Reply, query, segment};
+pub use engine::{Engine, Reply, segment};
 pub use error::EngineError;
 pub use host::DockerHost;
 pub use lifecycle::{Created, ExitState};

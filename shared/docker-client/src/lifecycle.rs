@@ -156,7 +156,7 @@ impl Engine {
                 }),
             }
         };
-        self.with_timeout("wait", deadline, work).await
+        self.http.with_timeout("wait", deadline, work).await
     }
 
     /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.

@@ -67,7 +67,7 @@ impl Engine {
             }
             Ok(assembler.finish())
         };
-        self.with_timeout("logs", self.deadline, work).await
+        self.http.with_timeout("logs", self.deadline, work).await
     }
 }
 

@@ -24,6 +24,6 @@ impl Engine {
             }
             Ok(())
         };
-        self.with_timeout("pull", DEADLINE, work).await
+        self.http.with_timeout("pull", DEADLINE, work).await
     }
 }

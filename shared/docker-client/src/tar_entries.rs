@@ -19,9 +19,6 @@ pub struct ArchiveEntry {
     /// The path in the archive, which starts with the last component of the requested path.
     pub path: String,
     pub kind: EntryKind,
-    /// Permission bits.
-    pub mode: u32,
-    pub changed_unix_seconds: u64,
     /// The content of a file. Empty for other kinds.
     pub bytes: Vec<u8>,
 }
@@ -33,7 +30,6 @@ pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
         let mut entry = entry?;
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let header = entry.header();
-        let (mode, changed) = (header.mode()?, header.mtime()?);
         let kind = match header.entry_type() {
             tar::EntryType::Regular | tar::EntryType::Continuous => EntryKind::File,
             tar::EntryType::Directory => EntryKind::Directory,
@@ -49,13 +45,7 @@ pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
         if kind == EntryKind::File {
             entry.read_to_end(&mut bytes)?;
         }
-        entries.push(ArchiveEntry {
-            path,
-            kind,
-            mode,
-            changed_unix_seconds: changed,
-            bytes,
-        });
+        entries.push(ArchiveEntry { path, kind, bytes });
     }
     Ok(entries)
 }

@@ -28,10 +28,7 @@ impl Removed {
 
 impl std::fmt::Display for Removed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let many = |count: usize, what: &str| {
-            let s = if count == 1 { "" } else { "s" };
-            format!("{count} {what}{s}")
-        };
+        let many = |count: usize, noun| base::human::counted(count as u64, noun);
         write!(
             f,
             "{}, {}, {}",
@@ -123,11 +120,7 @@ async fn remove_once(engine: &Engine, id: &str) -> Result<Removed, EngineError> 
 
 /// Returns the IDs of the members' containers, including those set aside, and of the helpers.
 async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
-    let all = ListFilter {
-        all: true,
-        filters: Vec::new(),
-    };
-    let listed = engine.list_containers(&all).await?;
+    let listed = engine.all_containers().await?;
     let ours = listed.iter().filter(|entry| belongs_to(entry, id));
     Ok(ours
         .filter_map(|entry| entry["Id"].as_str().map(str::to_owned))

@@ -47,7 +47,7 @@ pub(super) async fn copy_file(
     path: &str,
     limit_bytes: u64,
 ) -> Result<File, CopyError> {
-    let bytes = engine.archive_stat(container, path).await?.size_bytes;
+    let bytes = engine.file_size(container, path).await?;
     if bytes > limit_bytes {
         return Err(CopyError::TooLarge { bytes });
     }

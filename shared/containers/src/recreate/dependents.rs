@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use docker_client::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
 use crate::inspect::Source;
@@ -8,11 +8,7 @@ use crate::inspect::Source;
 /// Lists the containers that use this one's network, PID or IPC namespace or volumes, or that link
 /// to it. Each entry names the kind of reference, as in `web (network)`.
 pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>, EngineError> {
-    let filter = ListFilter {
-        all: true,
-        ..ListFilter::default()
-    };
-    let list = engine.list_containers(&filter).await?;
+    let list = engine.all_containers().await?;
     let own_id = text(&source.container, "/Id");
     let own_name = text(&source.container, "/Name").trim_start_matches('/');
     let mut found = Vec::new();

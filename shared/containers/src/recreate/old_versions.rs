@@ -3,7 +3,7 @@
 //! The old containers that earlier runs kept.
 
 use base::error::ShownError;
-use docker_client::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
 use super::names::parse_kept;
@@ -15,11 +15,7 @@ pub async fn removable(
     containers: &[String],
     warn: &dyn Fn(&str),
 ) -> Result<Vec<String>, ShownError> {
-    let filter = ListFilter {
-        all: true,
-        ..ListFilter::default()
-    };
-    let list = engine.list_containers(&filter).await?;
+    let list = engine.all_containers().await?;
     let mut kept: Vec<(String, String)> = Vec::new();
     let mine = list.iter().filter_map(parse_old_version);
     for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::stamp::parse_stamp;
-use docker_client::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -46,15 +46,7 @@ pub enum Resolution {
 
 /// Lists what interrupted runs left behind for the container `name`.
 pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, EngineError> {
-    Ok(leftovers_in(&every_container(engine).await?, name))
-}
-
-async fn every_container(engine: &Engine) -> Result<Vec<Value>, EngineError> {
-    let filter = ListFilter {
-        all: true,
-        ..ListFilter::default()
-    };
-    engine.list_containers(&filter).await
+    Ok(leftovers_in(&engine.all_containers().await?, name))
 }
 
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
@@ -84,7 +76,7 @@ fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
 /// Removes the unstarted containers that the engine finished creating after a run on this machine
 /// was killed. Other machines' containers are left alone.
 pub(super) async fn remove_orphans(engine: &Engine, done: &InFlight) {
-    let Ok(list) = every_container(engine).await else {
+    let Ok(list) = engine.all_containers().await else {
         return;
     };
     for name in orphans(&list, done) {
