@@ -13,6 +13,7 @@ mod compose;
 mod plugin;
 mod recreate;
 mod round_trip;
+mod saved_podman;
 mod scripts;
 mod security;
 mod table;

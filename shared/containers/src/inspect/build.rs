@@ -8,6 +8,7 @@ pub fn run_spec(request: &Request, facts: &EngineFacts) -> RunSpec {
     let mut spec = RunSpec {
         name: request.name.clone(),
         losses: request.losses.clone(),
+        uses_podman: facts.is_saved_podman(),
         ..RunSpec::default()
     };
     spec.image = spec.word(request.image.clone(), "Config.Image");

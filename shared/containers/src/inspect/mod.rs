@@ -17,6 +17,7 @@ mod merge;
 mod options;
 mod paths;
 mod podman;
+mod podman_saved;
 mod redact;
 mod references;
 mod render;

@@ -43,7 +43,7 @@ pub(super) fn subtract(
             host.insert(key.to_owned(), json!(0));
         }
     }
-    capabilities(host);
+    capabilities(host, source);
     let ulimits: Vec<Value> = list(of(host, "Ulimits"))
         .iter()
         .filter_map(|one| {
@@ -70,7 +70,11 @@ pub(super) fn subtract(
 fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, source: &Source) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
     let given = |key: &str| image.map_or("", |image| text(at(image, key)));
-    for (key, own) in [("WorkingDir", "/"), ("StopSignal", "15")] {
+    for (key, own) in [
+        ("WorkingDir", "/"),
+        ("StopSignal", "15"),
+        ("StopSignal", "SIGTERM"),
+    ] {
         if given(key).is_empty() && text(of(config, key)) == own {
             config.shift_remove(key);
         }
@@ -95,18 +99,26 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// Podman reports capabilities relative to Docker's defaults. Those in [`DOCKER_ONLY_CAPABILITIES`] appear as
-/// dropped by default, and do not appear at all if the user added them.
-fn capabilities(host: &mut Map<String, Value>) {
+/// Podman 4.3 reports capabilities relative to Docker's defaults, so those in
+/// [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not at all if the user added them.
+/// Newer versions omit them by default. Saved output has no version, so it needs other evidence.
+fn capabilities(host: &mut Map<String, Value>, source: &Source) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
     let mut added: Vec<String> = texts(of(host, "CapAdd"))
         .into_iter()
         .map(str::to_owned)
         .collect();
+    let may_have = |name: &str| match source.container.get("BoundingCaps") {
+        Some(granted) => texts(granted).into_iter().any(|one| bare(one) == name),
+        None if source.engine.is_saved_podman() => all
+            .iter()
+            .any(|one| DOCKER_ONLY_CAPABILITIES.contains(&one.as_str())),
+        None => true,
+    };
     if !flag(of(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
-            if !all.iter().chain(&added).any(|one| bare(one) == name) {
+            if may_have(name) && !all.iter().chain(&added).any(|one| bare(one) == name) {
                 added.push(name.to_owned());
             }
         }

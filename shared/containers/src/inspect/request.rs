@@ -9,7 +9,7 @@ use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
 use super::system_paths::subtract_system_paths;
-use super::{Source, podman};
+use super::{Source, podman, podman_saved};
 
 /// A container's create request for the Engine API, without the defaults of its image, engine and
 /// network mode. Values have the form in which the engine stores them.
@@ -67,6 +67,9 @@ impl Request {
         };
         request.config.shift_remove("Image");
         request.select_image(source);
+        if source.engine.is_saved_podman() {
+            podman_saved::convert(&mut request, container);
+        }
         // Podman lists every exposed port in `PortBindings`, and saved data may be Podman's.
         if source.engine.api.is_some() && !source.engine.podman {
             request.publish_bare_ports();
@@ -381,7 +384,7 @@ impl Request {
         }
     }
 
-    fn loss(&mut self, field: &str, why: &str) {
+    pub(super) fn loss(&mut self, field: &str, why: &str) {
         let loss = Loss {
             field: field.to_owned(),
             why: why.to_owned(),

@@ -7,8 +7,9 @@ use std::collections::HashMap;
 use serde_json::{Deserializer, Value};
 
 use super::json::{at, text};
+use super::podman_saved::is_podman;
 use super::saved_types::normalize;
-use super::{InspectError, Source, referred_ids};
+use super::{EngineFacts, InspectError, Source, referred_ids};
 
 /// The size limit of saved output. One container takes about 10 KiB.
 pub const MAX_SAVED_BYTES: usize = 64 << 20;
@@ -53,6 +54,10 @@ pub fn parse_containers(
             .into_iter()
             .filter_map(|id| names.get(&id).map(|name| (id, name.clone())))
             .collect(),
+        engine: EngineFacts {
+            podman: is_podman(&container),
+            ..EngineFacts::default()
+        },
         container,
         ..Source::default()
     });

@@ -59,6 +59,11 @@ impl EngineFacts {
         if private { "private" } else { "host" }
     }
 
+    /// Returns whether the data is Podman's saved output, as opposed to a response of its API.
+    pub(super) fn is_saved_podman(&self) -> bool {
+        self.podman && self.api.is_none()
+    }
+
     /// Returns whether the engine is known to support this API version.
     pub fn supports_api(&self, major: u16, minor: u16) -> bool {
         self.api.is_some_and(|api| api >= (major, minor))

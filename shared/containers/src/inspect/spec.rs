@@ -62,9 +62,15 @@ pub struct RunSpec {
     pub streams_unknown: bool,
     /// Whether secrets were masked.
     pub redacted: bool,
+    /// Whether the command is for the podman CLI instead of the docker CLI.
+    pub uses_podman: bool,
 }
 
 impl RunSpec {
+    pub(super) fn program(&self) -> &'static str {
+        if self.uses_podman { "podman" } else { "docker" }
+    }
+
     /// Whether one `docker run` is not enough.
     pub fn needs_script(&self) -> bool {
         !self.connects.is_empty()

@@ -7,7 +7,7 @@ use crate::inspect::spec::{RunSpec, Value as OptValue};
 /// Renders the command as a JSON array. Adds a loss to `spec` for anything that needs a shell or a
 /// second command.
 pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
-    let mut words = vec!["docker".to_owned()];
+    let mut words = vec![spec.program().to_owned()];
     words.push(if create { "create" } else { "run" }.to_owned());
     if spec.detach && !create {
         words.push("--detach".to_owned());

@@ -23,6 +23,7 @@ pub enum Verb {
 /// Renders the command for a shell. If `docker run` is not enough, renders a script of `docker
 /// create`, `docker network connect` and `docker start`.
 pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
+    let program = spec.program();
     let run = style.verb == Verb::Run && !spec.needs_script();
     let (line, and) = match style.one_line {
         true => (" ", " && "),
@@ -44,7 +45,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         }
         text.push(' ');
     }
-    text.push_str(if run { "docker run" } else { "docker create" });
+    text.extend([program, if run { " run" } else { " create" }]);
     if run && spec.detach {
         text.push_str(" --detach");
     }
@@ -78,21 +79,21 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         if connect.again {
             let network = quote(&connect.network);
             text.push_str(&format!(
-                "{and}docker network disconnect {network} {}",
+                "{and}{program} network disconnect {network} {}",
                 quote(&spec.name)
             ));
         }
         text.push_str(and);
-        text.push_str(&connect_line(connect, &spec.name));
+        text.push_str(&connect_line(program, connect, &spec.name));
     }
     if style.verb == Verb::Run && !run {
-        text.push_str(&format!("{and}docker start {}", quote(&spec.name)));
+        text.push_str(&format!("{and}{program} start {}", quote(&spec.name)));
     }
     text
 }
 
-fn connect_line(connect: &Connect, name: &str) -> String {
-    let mut text = "docker network connect".to_owned();
+fn connect_line(program: &str, connect: &Connect, name: &str) -> String {
+    let mut text = format!("{program} network connect");
     for (option, value) in &connect.options {
         text.push_str(&format!(" {option} {}", quote(value)));
     }

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Converts the fields in which `podman inspect` differs from Podman's Docker-compatible API.
+
+use serde_json::{Map, Value, json};
+
+use super::Request;
+use super::json::{at, of, pairs, text};
+
+/// The prefixes of the annotations that Podman adds itself.
+const INTERNAL_ANNOTATIONS: [&str; 5] = [
+    "io.container.manager",
+    "io.kubernetes.cri-o.",
+    "io.podman.annotations.",
+    "org.opencontainers.image.stopSignal",
+    "org.systemd.property.",
+];
+
+/// Recognises Podman's output by a field that Docker lacks, or by a mode that Docker rejects.
+pub(super) fn is_podman(container: &Value) -> bool {
+    let host = at(container, "HostConfig");
+    container.get("OCIRuntime").is_some()
+        || at(host, "PidMode") == "private"
+        || at(host, "UTSMode") == "private"
+}
+
+/// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
+/// The others stay in the request, so that they are reported as losses.
+pub(super) fn convert(request: &mut Request, container: &Value) {
+    let (config, host) = (&mut request.config, &mut request.host_config);
+    let defaults = json!({
+        "Cgroups": "default", "HealthLogDestination": "local", "HealthcheckMaxLogCount": 5,
+        "HealthcheckMaxLogSize": 500, "HealthcheckOnFailureAction": "none", "Passwd": true,
+        "Umask": "0022", "sdNotifyMode": "container",
+    });
+    config.retain(|key, value| key != "CreateCommand" && defaults.get(key) != Some(value));
+    host.retain(|key, value| key != "CgroupManager" && defaults.get(key) != Some(value));
+    // Podman 4 reports the signal as a number.
+    if let Some(signal @ Value::Number(_)) = config.get_mut("StopSignal") {
+        *signal = signal.to_string().into();
+    }
+    if let Some(mode) = host.shift_remove("CgroupMode") {
+        host.insert("CgroupnsMode".to_owned(), mode);
+    }
+    if let Some(Value::Object(log)) = host.get_mut("LogConfig") {
+        convert_log_options(log);
+    }
+    let annotations = config.shift_remove("Annotations");
+    let annotations = annotations.unwrap_or_else(|| of(host, "Annotations").clone());
+    let mut requested = pairs(&annotations);
+    requested.retain(|(key, _)| !INTERNAL_ANNOTATIONS.iter().any(|own| key.starts_with(own)));
+    let requested = requested
+        .into_iter()
+        .map(|(key, value)| (key, value.clone()));
+    host.insert("Annotations".to_owned(), requested.collect());
+    // Every user namespace is reported as "private". Only the annotation has the requested mode.
+    if let Some(mode) = annotations.get("io.podman.annotations.userns") {
+        host.insert("UsernsMode".to_owned(), mode.clone());
+    }
+    if of(host, "UsernsMode") == "private" {
+        let why = "the user namespace is omitted, because its mode is not reported; add --userns or --uidmap";
+        request.loss("HostConfig.UsernsMode", why);
+    }
+    if !text(at(container, "Pod")).is_empty() {
+        request.loss("Pod", "the command does not add the container to its pod");
+    }
+}
+
+fn convert_log_options(log: &mut Map<String, Value>) {
+    let mut options = of(log, "Config").as_object().cloned().unwrap_or_default();
+    for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
+        let value = text(of(log, field));
+        if !matches!(value, "" | "0B" | "-1B") && !value.ends_with("/userdata/ctr.log") {
+            options.insert(option.to_owned(), value.into());
+        }
+    }
+    log.insert("Config".to_owned(), options.into());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inspect::{argv, one_line_command, parse_containers, run_spec};
+
+    /// Returns the command, and the fields that it cannot reproduce.
+    fn convert(config: Value, host: Value) -> (String, Vec<String>) {
+        let saved = json!([
+            {"Id": "0123456789abcdef", "Name": "web", "Image": "1", "OCIRuntime": "crun",
+                "BoundingCaps": ["CAP_CHOWN"], "Config": config, "HostConfig": host},
+            {"Id": "1", "RootFS": {}},
+        ]);
+        let source = &parse_containers(saved.to_string().as_bytes(), "x", &[]).unwrap()[0];
+        let request = Request::from_source(source);
+        let mut spec = run_spec(&request, &source.engine);
+        assert_eq!(argv(&mut spec, false)[0], "podman");
+        let lost = spec.losses.into_iter().map(|loss| loss.field).collect();
+        (one_line_command(&request, &source.engine), lost)
+    }
+
+    #[test]
+    fn defaults_are_omitted_and_no_capability_is_added() {
+        let (command, lost) = convert(
+            json!({"Image": "i", "StopSignal": "SIGTERM", "Umask": "0022",
+                "Annotations": {"io.podman.annotations.userns": "keep-id"}}),
+            json!({"NetworkMode": "pasta", "PidMode": "private", "UTSMode": "private",
+                "UsernsMode": "private", "Runtime": "oci", "CapDrop": []}),
+        );
+        assert_eq!(
+            command,
+            "podman run --detach --name web --userns keep-id --network pasta i"
+        );
+        assert_eq!(lost, [""; 0]);
+    }
+
+    #[test]
+    fn omitted_settings_are_reported() {
+        let (command, lost) = convert(
+            json!({"Image": "i", "Umask": "0077"}),
+            json!({"UsernsMode": "private"}),
+        );
+        assert_eq!(command, "podman run --detach --name web i");
+        assert_eq!(lost, ["HostConfig.UsernsMode", "Config.Umask"]);
+    }
+}
