@@ -6,6 +6,7 @@ pub use crate::database::{USUAL_PAGE_BYTES, read_metas};
 pub use crate::files::{Files, find_files, names_in, snapshot_database_index};
 pub use crate::layout::{
     BranchElement, BucketHeader, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader, PageKind,
+    is_blank, misplaced_element, packed_end,
 };
 pub use crate::mvcc::{KeyValue, Revision, resource_of};
 pub use crate::wal::{

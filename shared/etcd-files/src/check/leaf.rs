@@ -2,7 +2,7 @@
 
 use super::unit::UnitTally;
 use crate::fault::{EtcdText, FaultKind, MAX_TOLD, dies};
-use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind};
+use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element};
 
 /// Bytes of a page (with overflow) that are held in memory at once; larger values are read in
 /// pieces.
@@ -151,6 +151,13 @@ pub(crate) fn leaf_records(
             }
             sink.done(tally.crc, tally.key_bytes + tally.value_bytes);
         }
+    }
+    // Any other fault describes the damage more precisely.
+    if verify
+        && found.faults.is_empty()
+        && let Some(index) = misplaced_element(page, count)
+    {
+        found.fault(index, FaultKind::PageLayout { index, count }, says_of);
     }
     found
 }

@@ -12,7 +12,8 @@ use super::unit::{Unit, UnitTally};
 use crate::Progress;
 use crate::fault::{EtcdText, Fault, FaultKind, FaultLog, Step, dies};
 use crate::layout::{
-    BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, type_text,
+    BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, is_blank,
+    misplaced_element, packed_end, type_text,
 };
 use crate::window::Window;
 
@@ -224,6 +225,13 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.lose(id, range);
         }
         let keys = branch_keys(&page, fits);
+        if fits > 0
+            && keys.iter().all(Option::is_some)
+            && let Some(index) = misplaced_element(&page, fits)
+        {
+            let kind = FaultKind::PageLayout { index, count: fits };
+            self.element_fault(kind, Vec::new(), id, range, path, index);
+        }
         let mut previous = None;
         for (index, &key) in (0..fits).zip(&keys) {
             let Some(element) = BranchElement::parse(&page, index) else {
@@ -472,6 +480,15 @@ impl<'g, 'a> Walker<'g, 'a> {
             );
             previous = Some(key);
         }
+        let misplaced = packed_end(&table, fits).map_or_else(Some, |end| {
+            let bytes = opened.bytes.checked_sub(end)?.min(WHOLE_BYTES) as usize;
+            let padding = self.window.read(opened.offset + end, bytes).ok()?;
+            (!is_blank(padding)).then_some(fits)
+        });
+        if let Some(index) = misplaced {
+            let kind = FaultKind::PageLayout { index, count: fits };
+            self.element_fault(kind, Vec::new(), id, range, path, index);
+        }
     }
 
     /// How many of the announced elements lie within the page.
@@ -508,7 +525,10 @@ impl<'g, 'a> Walker<'g, 'a> {
         path: &[Step],
         index: u16,
     ) {
-        if matches!(kind, FaultKind::ElementOutOfBounds { .. }) {
+        if matches!(
+            kind,
+            FaultKind::ElementOutOfBounds { .. } | FaultKind::PageLayout { .. }
+        ) {
             self.lose(id, range);
         }
         self.tell(kind, id, says, range, path, Some(index));

@@ -91,6 +91,13 @@ pub enum FaultKind {
         /// Bytes of the page with its overflow.
         page_bytes: u64,
     },
+    /// The elements do not follow each other without gaps, or data follows the last one.
+    PageLayout {
+        /// The first misplaced element, or `count` if data follows the last one.
+        index: u16,
+        /// The number of elements in the page header.
+        count: u16,
+    },
     /// A key is smaller than the one before it.
     KeyOrder {
         /// The element.
@@ -259,6 +266,7 @@ impl FaultKind {
             Self::OverflowOutOfBounds { .. } => "overflow_out_of_bounds",
             Self::ElementsOutOfPage { .. } => "elements_out_of_page",
             Self::ElementOutOfBounds { .. } => "element_out_of_bounds",
+            Self::PageLayout { .. } => "page_layout",
             Self::KeyOrder { .. } => "key_order",
             Self::DuplicateKey { .. } => "duplicate_key",
             Self::KeyOutOfRange { .. } => "key_out_of_range",
@@ -354,6 +362,12 @@ impl FaultKind {
             Self::ElementOutOfBounds { index, .. } => {
                 format!("element {index} overlaps another, or its key is too long")
             }
+            Self::PageLayout { index, count } if index == count => format!(
+                "the page holds data after its {count} elements: its count, a size or its end has changed"
+            ),
+            Self::PageLayout { index, count } => format!(
+                "element {index} of {count} does not begin where the previous data ends: a count, position or size has changed"
+            ),
             Self::KeyOrder { index } => {
                 format!("the key of element {index} is smaller than the one before it")
             }

@@ -42,11 +42,11 @@ pub enum AuthChange {
     #[prost(message, tag = "1011")]
     Disable(()),
     #[prost(message, tag = "1100")]
-    AddUser(()),
+    AddUser(NewUser),
     #[prost(message, tag = "1101")]
     DeleteUser(()),
     #[prost(message, tag = "1103")]
-    ChangePassword(()),
+    ChangePassword(NewPassword),
     #[prost(message, tag = "1104")]
     GrantRole(()),
     #[prost(message, tag = "1105")]
@@ -59,6 +59,33 @@ pub enum AuthChange {
     GrantPermission(()),
     #[prost(message, tag = "1204")]
     RevokePermission(()),
+}
+
+impl AuthChange {
+    /// From 3.5 on, etcd logs only the hash of a password. etcd 3.4 ignores that field, and would
+    /// store an empty password.
+    pub fn has_hashed_password(&self) -> bool {
+        match self {
+            Self::AddUser(NewUser { hash }) | Self::ChangePassword(NewPassword { hash }) => {
+                !hash.is_empty()
+            }
+            _ => false,
+        }
+    }
+}
+
+/// `etcdserverpb.AuthUserAddRequest`.
+#[derive(PartialEq, Message)]
+pub struct NewUser {
+    #[prost(bytes = "vec", tag = "4")]
+    hash: Vec<u8>,
+}
+
+/// `etcdserverpb.AuthUserChangePasswordRequest`.
+#[derive(PartialEq, Message)]
+pub struct NewPassword {
+    #[prost(bytes = "vec", tag = "3")]
+    hash: Vec<u8>,
 }
 
 /// `etcdserverpb.CompactionRequest`.

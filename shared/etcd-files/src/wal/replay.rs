@@ -26,6 +26,8 @@ pub struct WalReplay {
     /// A record that marks every entry as committed. It belongs after the used bytes of the last
     /// segment, and only ever in a copy.
     pub commit_record: Vec<u8>,
+    /// The last entry with a password that only etcd 3.5 and later can replay.
+    pub last_hashed_password: Option<u64>,
 }
 
 /// A point at which etcd can start reading a log.
@@ -80,6 +82,7 @@ impl WalReplay {
             end,
             has_full_history: !is_restored && starts.iter().any(|start| start.index == 0),
             starts,
+            last_hashed_password: scan.last_hashed_password,
             commit_record: encode_frame(RecordKind::State, state.encode_to_vec(), scan.crc).0,
         })
     }

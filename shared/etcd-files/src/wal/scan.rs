@@ -9,6 +9,7 @@ use prost::Message;
 
 use super::frame::{Frame, frame_at};
 use super::history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
+use super::messages::AuthChange;
 use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, WalReport};
 use super::segment::segment_name;
@@ -25,6 +26,8 @@ pub struct WalScan {
     pub(super) crc: u32,
     /// The position in [`WalReport::segments`] of the first segment that was read.
     pub(super) first_segment: usize,
+    /// See [`WalReplay::last_hashed_password`](super::WalReplay::last_hashed_password).
+    pub(super) last_hashed_password: Option<u64>,
 }
 
 impl WalScan {
@@ -44,6 +47,7 @@ impl WalScan {
                 _ => WalHistory::default(),
             },
             crc: 0,
+            last_hashed_password: None,
             first_segment,
         };
         let owner = report.identity.map_or(0, |identity| identity.member_id);
@@ -86,7 +90,12 @@ impl WalScan {
             change = Some(ConfChange::decode(data)?.at(EntryPosition { index, term }));
             (EntryKind::Internal, None)
         } else {
-            classify(data)
+            let request = Request::decode(data).ok();
+            let auth = request.as_ref().and_then(|request| request.auth.as_ref());
+            if auth.is_some_and(AuthChange::has_hashed_password) {
+                self.last_hashed_password = Some(index);
+            }
+            classify(request, data)
         };
         if data.is_empty() || term == BOOTSTRAP_TERM {
             kind = EntryKind::Generic;
@@ -145,9 +154,9 @@ impl ConfChange {
 }
 
 /// What a request does, and the member whose start it announces.
-fn classify(data: &[u8]) -> (EntryKind, Option<u64>) {
+fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
     // Field 10 has a different type in the two formats, so no request decodes as the wrong one.
-    let (is_internal, started) = if let Ok(request) = Request::decode(data) {
+    let (is_internal, started) = if let Some(request) = request {
         let started = request.member_attributes.map(|member| member.member_id);
         let is_internal = request.alarm.or(request.cluster_version).is_some();
         (is_internal || started.is_some(), started)
@@ -169,7 +178,7 @@ fn classify(data: &[u8]) -> (EntryKind, Option<u64>) {
     }
 }
 
-/// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests.
+/// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests, or set a password.
 #[derive(Message)]
 struct Request {
     /// Every health check lists the alarms through the log.
@@ -179,6 +188,8 @@ struct Request {
     cluster_version: Option<Unread>,
     #[prost(message, optional, tag = "1301")]
     member_attributes: Option<MemberAttributes>,
+    #[prost(oneof = "AuthChange", tags = "1100, 1103")]
+    auth: Option<AuthChange>,
 }
 
 #[derive(PartialEq, Message)]

@@ -10,6 +10,7 @@ mod cost;
 mod data_dir;
 mod gaps;
 mod hostile;
+mod layout;
 mod member;
 mod mutate;
 mod names;
