@@ -80,7 +80,26 @@ fn one(out: &mut String, number: usize, count: usize, group: &Group<'_>, options
     if !finding.remedy.text.is_empty() {
         let _ = writeln!(out, "Remedy: {}", in_own_words(&finding.remedy.text));
     }
-    for command in &finding.remedy.commands {
+    let choices = &finding.remedy.choices;
+    if !choices.is_empty() {
+        let _ = writeln!(out, "Follow only one of these choices.");
+    }
+    for (letter, choice) in ('A'..).zip(choices) {
+        let _ = writeln!(out, "Choice {letter}: {}", in_own_words(&choice.text()));
+        for command in &choice.commands {
+            let _ = writeln!(
+                out,
+                "Command for choice {letter}: {}",
+                in_own_words(command)
+            );
+        }
+    }
+    for command in finding
+        .remedy
+        .commands
+        .iter()
+        .filter(|_| choices.is_empty())
+    {
         let _ = writeln!(out, "Command: {}", in_own_words(command));
     }
     if options.is_wide() && !finding.echoes.is_empty() {

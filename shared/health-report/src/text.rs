@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use base::wrap::{Room, one_line};
 use cli::invocation::in_own_words;
 use cli::output::Style;
-use diagnosis::model::{Assessment, Evidence, Finding, ListSource, Severity, Verdict};
+use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
 use diagnosis::rules::grouped;
 
 use super::table::table;
@@ -224,15 +224,30 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
     labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
-    for command in &finding.remedy.commands {
-        // Never wrapped, so that it can be copied.
-        let _ = writeln!(out, "   $ {}", Style::Heading.paint(in_own_words(command)));
+    if finding.remedy.choices.is_empty() {
+        commands(&mut out, 3, &finding.remedy.commands);
+    }
+    for (heading, choice) in Choice::headed(&finding.remedy.choices) {
+        labelled(&mut out, &heading, &in_own_words(&choice.text()), room);
+        commands(&mut out, 5, &choice.commands);
     }
     if options.is_wide() {
         labelled(&mut out, "related", &finding.echoes.join(", "), room);
         labelled(&mut out, "see also", &finding.reference, room);
     }
     out
+}
+
+/// Commands are never wrapped, so that they can be copied.
+fn commands(out: &mut String, indentation: usize, commands: &[String]) {
+    for command in commands {
+        let _ = writeln!(
+            out,
+            "{:indentation$}$ {}",
+            "",
+            Style::Heading.paint(in_own_words(command))
+        );
+    }
 }
 
 /// The evidence that fits in `limit` lines. Entries are kept whole, because people search for the exact

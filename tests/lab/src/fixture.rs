@@ -87,8 +87,12 @@ pub fn advised_replacement(report: &Value) -> Option<Vec<String>> {
 /// Every `kubectl etcd-replace VERB` command that a JSON report advises, without the plugin's name.
 pub fn advised(report: &Value, verb: &str) -> Vec<String> {
     let findings = report["findings"].as_array().into_iter().flatten();
-    let commands = findings.filter_map(|finding| finding["remedy"]["commands"].as_array());
-    commands
+    findings
+        .flat_map(|finding| match finding["remedy"]["choices"].as_array() {
+            Some(choices) => choices.as_slice(),
+            None => std::slice::from_ref(&finding["remedy"]),
+        })
+        .filter_map(|advice| advice["commands"].as_array())
         .flatten()
         .filter_map(|command| command.as_str()?.strip_prefix("kubectl etcd-replace "))
         .filter(|arguments| arguments.split(' ').next() == Some(verb))

@@ -87,6 +87,7 @@ impl ClusterView<'_> {
             return Remedy {
                 text,
                 commands: vec![self.recover_command()],
+                ..Remedy::default()
             };
         }
         let run = self.commands();
@@ -105,7 +106,7 @@ impl ClusterView<'_> {
                 text += " The commands before it save an optional backup.";
             }
             commands.push(self.recover_command());
-            return Remedy { text, commands };
+            return Remedy::new(text, commands);
         }
         let down = intact
             .into_iter()
@@ -160,7 +161,7 @@ impl ClusterView<'_> {
             .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
             .chain((needs_check || is_incomplete).then(|| self.recover_command()))
             .collect();
-        Remedy { text, commands }
+        Remedy::new(text, commands)
     }
 }
 
@@ -180,7 +181,9 @@ pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         let remedy = "Check that this machine can reach the members.";
         return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
     }
-    let Remedy { mut text, commands } = view.quorum_remedy();
+    let Remedy {
+        mut text, commands, ..
+    } = view.quorum_remedy();
     if candidate.is_new_member
         && candidate
             .entry()

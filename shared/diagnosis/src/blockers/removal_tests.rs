@@ -93,11 +93,13 @@ fn the_first_blocker_of_each_state() {
 fn an_unreachable_member_gets_a_check_and_a_removal() {
     let remedy = remedy(gone(3, &[2]));
     let removal = format!("kubectl etcd-replace remove etcd-n2 --destroyed etcd-n2 {ACCESS}");
-    assert_eq!(remedy.commands, ["ping -c 3 10.0.0.2", &removal]);
+    assert_eq!(remedy.commands, ["ping -c 3 10.0.0.2"]);
+    assert_eq!(remedy.choices[0].commands, remedy.commands);
+    assert_eq!(remedy.choices[1].commands, [removal]);
     assert!(
-        remedy
-            .text
-            .contains("Only if the machine is permanently gone")
+        remedy.choices[1]
+            .label
+            .starts_with("Only if the machine is permanently gone")
     );
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::MemberId;
+use super::{Choice, MemberId};
 
 /// The id of a rule or of a log signature. The signatures are data, so this is not an enum.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -110,9 +110,39 @@ pub struct Evidence {
 pub struct Remedy {
     /// One or two sentences.
     pub text: String,
-    /// Commands to run, in order, complete with the access flags in use.
+    /// Commands to run, in order, complete with the access flags in use. If there are choices,
+    /// these are the commands of the first, so that a reader who ignores `choices` follows only one.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub commands: Vec<String>,
+    /// Alternatives, of which the operator follows exactly one.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub choices: Vec<Choice>,
+}
+
+impl Remedy {
+    pub fn new(text: impl Into<String>, commands: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            text: text.into(),
+            commands: commands.into_iter().collect(),
+            choices: Vec::new(),
+        }
+    }
+
+    /// Replaces the commands with alternatives. The most cautious one comes first.
+    #[must_use]
+    pub fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {
+        self.choices = choices.into_iter().collect();
+        self.commands = Choice::first_commands(&self.choices);
+        self
+    }
+
+    /// The commands of all choices. They are not a sequence.
+    pub fn all_commands(&self) -> impl Iterator<Item = &String> {
+        let others = self.choices.iter().skip(1);
+        self.commands
+            .iter()
+            .chain(others.flat_map(|choice| &choice.commands))
+    }
 }
 
 /// One thing that is wrong (or worth knowing), with what shows it and what to do.

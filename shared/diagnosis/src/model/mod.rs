@@ -2,6 +2,7 @@
 
 //! Plain data of the pipeline: serialisable, no I/O in here.
 
+mod choice;
 mod distribution;
 mod etcd_config;
 mod finding;
@@ -21,6 +22,7 @@ mod tls;
 mod verdict;
 mod version;
 
+pub use choice::Choice;
 pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use finding::{Evidence, Finding, FindingId, Remedy, Severity, Subject};

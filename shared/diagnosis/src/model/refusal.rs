@@ -3,7 +3,7 @@
 use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
-use super::RefusalId;
+use super::{Choice, RefusalId};
 
 /// A reason why a replacement must not proceed now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,9 +16,12 @@ pub struct Refusal {
     /// A manual procedure, in order.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub steps: Vec<String>,
-    /// Commands to run, in order.
+    /// Commands to run, in order. If there are choices, these are the commands of the first.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub commands: Vec<String>,
+    /// Alternatives, of which the operator follows exactly one.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub choices: Vec<Choice>,
     pub override_flag: Option<String>,
     pub overridden: bool,
 }
@@ -31,6 +34,7 @@ impl Refusal {
             remedy: remedy.into(),
             steps: Vec::new(),
             commands: Vec::new(),
+            choices: Vec::new(),
             override_flag: id.override_flag().map(str::to_owned),
             overridden: false,
         }
@@ -42,7 +46,13 @@ impl Refusal {
         for (number, step) in (1..).zip(&self.steps) {
             hint += &format!("\n  {number}. {step}");
         }
-        for command in &self.commands {
+        for (heading, choice) in Choice::headed(&self.choices) {
+            hint += &format!("\n  {heading}: {}", choice.text());
+            for command in &choice.commands {
+                hint += &format!("\n    $ {command}");
+            }
+        }
+        for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
             hint += &format!("\n  $ {command}");
         }
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
@@ -50,6 +60,14 @@ impl Refusal {
             Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),
             None => error,
         }
+    }
+
+    /// Replaces the commands with alternatives. The most cautious one comes first.
+    #[must_use]
+    pub fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {
+        self.choices = choices.into_iter().collect();
+        self.commands = Choice::first_commands(&self.choices);
+        self
     }
 
     /// Adds commands to run.

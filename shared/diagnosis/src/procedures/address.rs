@@ -29,6 +29,7 @@ impl<'a> ClusterView<'a> {
             return Remedy {
                 text: format!("{text} {obstacle} Then run the check again."),
                 commands: vec![again],
+                ..Remedy::default()
             };
         }
         let mut commands = Vec::new();
@@ -65,7 +66,7 @@ impl<'a> ClusterView<'a> {
                 }
             };
         }
-        Remedy { text, commands }
+        Remedy::new(text, commands)
     }
 
     /// The step for which no command can be printed.

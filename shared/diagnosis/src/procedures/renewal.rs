@@ -42,6 +42,7 @@ impl<'a> ClusterView<'a> {
                     other.name()
                 ),
                 commands: Vec::new(),
+                ..Remedy::default()
             },
         };
         if has_ca(due)
@@ -70,6 +71,7 @@ impl<'a> ClusterView<'a> {
                        one, have the requests signed by your CA, and restart the control plane."
                         .to_owned(),
                 commands: Vec::new(),
+                ..Remedy::default()
             };
         }
         let mut commands = self.reissue_all(due, |file| file.role == CertificateRole::Ca);
@@ -94,6 +96,7 @@ impl<'a> ClusterView<'a> {
         Remedy {
             text: format!("{text} {NEW_KUBECONFIG}"),
             commands,
+            ..Remedy::default()
         }
     }
 
@@ -125,6 +128,7 @@ impl<'a> ClusterView<'a> {
                  Copy the kubeconfig once they are ready. {NEW_KUBECONFIG}"
             ),
             commands,
+            ..Remedy::default()
         }
     }
 
@@ -148,7 +152,7 @@ impl<'a> ClusterView<'a> {
             let restarts = due.iter().filter(|_| manual.is_empty());
             commands.extend(restarts.filter_map(|(member, _)| self.restart_service(member)));
         }
-        Remedy { text, commands }
+        Remedy::new(text, commands)
     }
 
     fn reissue_all(
@@ -181,5 +185,6 @@ fn with_tool(text: &str, command: &str) -> Remedy {
     Remedy {
         text: text.to_owned(),
         commands: vec![command.to_owned()],
+        ..Remedy::default()
     }
 }

@@ -6,7 +6,7 @@ use base::shell::quote;
 
 use crate::blockers::Candidate;
 use crate::model::{
-    Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Version, Via,
+    Choice, Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Version, Via,
 };
 use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 
@@ -35,7 +35,7 @@ impl<'a> ClusterView<'a> {
             );
         }
         let candidate = self.candidate(member);
-        let mut commands = match blocker(&candidate) {
+        let commands = match blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
                 Some((text, commands)) if candidate.managed_by().is_none() => {
@@ -64,13 +64,6 @@ impl<'a> ClusterView<'a> {
                 .remedied(procedure.text)
                 .with_commands(procedure.commands);
         }
-        if member.listed().is_none() && member.was_removed() {
-            finding.remedy.text += " To retire the machine instead, run the `remove` command, which \
-                                    stops etcd and sets its data aside. Then leave the machine out \
-                                    of your access flags.";
-            let name = quote(&member.name_to_replace());
-            commands.push(self.reaching(member, &format!("kubectl etcd-replace remove {name}")));
-        }
         if self.needs_ssh(member) {
             if self.node_fails_with(member) {
                 finding.remedy.text +=
@@ -78,7 +71,20 @@ impl<'a> ClusterView<'a> {
             }
             finding.remedy.text += &format!(" {SSH_USER}");
         }
-        finding.with_commands(commands)
+        let finding = finding.with_commands(commands);
+        if member.listed().is_some() || !member.was_removed() {
+            return finding;
+        }
+        let remove = format!(
+            "kubectl etcd-replace remove {}",
+            quote(&member.name_to_replace())
+        );
+        let retire = Choice::new(
+            "Retire the machine. This stops etcd and sets its data aside. Then leave the machine \
+             out of your access flags.",
+            [self.reaching(member, &remove)],
+        );
+        finding.or_choice("Add it to the cluster again.", retire)
     }
 
     /// Only the operator knows whether a machine is gone, so this adds that case to the advice.
@@ -92,10 +98,9 @@ impl<'a> ClusterView<'a> {
         }
         let (text, commands) = match self.removal(member) {
             Some(Ok(command)) => {
-                let mut text =
-                    "Only if the machine is permanently gone, remove its member with the \
-                     `remove` command, before you add a new machine."
-                        .to_owned();
+                let mut text = "Only if the machine is permanently gone, remove its member before \
+                     you add a new machine."
+                    .to_owned();
                 if self.observation.distribution() == Some(Distribution::Kubeadm) {
                     text += " Its entry can make `kubeadm join` fail.";
                 }
@@ -107,8 +112,14 @@ impl<'a> ClusterView<'a> {
             ),
             _ => return finding,
         };
-        finding.remedy.text += &format!(" {text}");
-        finding.with_commands(commands)
+        if finding.remedy.commands.is_empty() {
+            finding.remedy.text += &format!(" {text}");
+            return finding.with_commands(commands);
+        }
+        finding.or_choice(
+            "Find out why it does not respond.",
+            Choice::new(text, commands),
+        )
     }
 
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {

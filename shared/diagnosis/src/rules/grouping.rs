@@ -3,7 +3,7 @@
 //! One cause on several members is shown as one finding. The JSON report keeps one for each member,
 //! because scripts select findings by their subject.
 
-use crate::model::{Finding, Subject};
+use crate::model::{Choice, Finding, Subject};
 
 /// Findings that differ only in their member and its details.
 pub struct Group<'a>(Vec<&'a Finding>);
@@ -19,6 +19,7 @@ pub fn grouped<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Group
                 (Subject::Member { .. }, Subject::Member { .. })
             ) && (&first.id, first.severity) == (&finding.id, finding.severity)
                 && (&first.title, &first.remedy.text) == (&finding.title, &finding.remedy.text)
+                && choice_texts(first).eq(choice_texts(finding))
         });
         match same {
             Some(group) => group.0.push(finding),
@@ -55,15 +56,30 @@ impl Group<'_> {
             merged.evidence.extend(evidence.cloned());
         }
         for finding in &self.0[1..] {
-            // A command that all of them end with, such as the next check, stays at the end.
-            let commands = &mut merged.remedy.commands;
-            let last = commands.pop_if(|last| finding.remedy.commands.last() == Some(last));
-            add_new(commands, finding.remedy.commands.iter());
-            add_new(commands, last.iter());
+            merge_commands(&mut merged.remedy.commands, &finding.remedy.commands);
+            for (choice, other) in merged
+                .remedy
+                .choices
+                .iter_mut()
+                .zip(&finding.remedy.choices)
+            {
+                merge_commands(&mut choice.commands, &other.commands);
+            }
             add_new(&mut merged.echoes, finding.echoes.iter());
         }
         merged
     }
+}
+
+fn choice_texts(finding: &Finding) -> impl Iterator<Item = String> {
+    finding.remedy.choices.iter().map(Choice::text)
+}
+
+/// A command that both end with, such as the next check, stays at the end.
+fn merge_commands(commands: &mut Vec<String>, more: &[String]) {
+    let last = commands.pop_if(|last| more.last() == Some(last));
+    add_new(commands, more.iter());
+    add_new(commands, last.iter());
 }
 
 fn name(finding: &Finding) -> &str {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use crate::model::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
+use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subject};
 
 /// How well a finding explains: bands of [`Finding::rank`].
 ///
@@ -55,10 +55,7 @@ impl Rule {
             title: self.title.to_owned(),
             evidence: Vec::new(),
             cause: cause.into(),
-            remedy: Remedy {
-                text: self.remedy.to_owned(),
-                commands: Vec::new(),
-            },
+            remedy: Remedy::new(self.remedy, []),
             reference: self.reference.to_owned(),
             echoes: Vec::new(),
             rank: self.rank,
@@ -109,14 +106,34 @@ impl Finding {
     }
 
     /// With one more command to run.
-    pub(crate) fn with_command(mut self, command: impl Into<String>) -> Self {
-        self.remedy.commands.push(command.into());
+    pub(crate) fn with_command(self, command: impl Into<String>) -> Self {
+        self.with_commands([command.into()])
+    }
+
+    /// With more commands to run, whichever choice is made.
+    pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
+        for command in commands {
+            for choice in &mut self.remedy.choices {
+                choice.commands.push(command.clone());
+            }
+            self.remedy.commands.push(command);
+        }
         self
     }
 
-    /// With more commands to run.
-    pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
-        self.remedy.commands.extend(commands);
+    /// With alternatives in place of its commands. The most cautious one comes first.
+    pub(crate) fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {
+        self.remedy = self.remedy.with_choices(choices);
         self
+    }
+
+    /// With an alternative to the commands so far, which become the first choice under `label`.
+    pub(crate) fn or_choice(mut self, label: &str, other: Choice) -> Self {
+        let mut choices = std::mem::take(&mut self.remedy.choices);
+        if choices.is_empty() {
+            choices.push(Choice::new(label, self.remedy.commands.clone()));
+        }
+        choices.push(other);
+        self.with_choices(choices)
     }
 }

@@ -222,10 +222,7 @@ fn shown(
         title: title.to_owned(),
         evidence: Vec::new(),
         cause: found.cause.clone(),
-        remedy: crate::model::Remedy {
-            text: applicable_remedy(view, found),
-            commands: Vec::new(),
-        },
+        remedy: crate::model::Remedy::new(applicable_remedy(view, found), []),
         reference: found.references.join(", "),
         echoes: Vec::new(),
         rank: rank::OWN,

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde::{Deserialize, Serialize};
+
+/// One of several ways forward that exclude each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Choice {
+    /// What it does or when it applies, as one or more sentences.
+    pub label: String,
+    /// The data that it gives up, as the object of "This loses".
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub loses: Option<String>,
+    /// All of its commands, in order.
+    #[serde(default)]
+    pub commands: Vec<String>,
+}
+
+impl Choice {
+    pub fn new(label: impl Into<String>, commands: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            label: label.into(),
+            loses: None,
+            commands: commands.into_iter().collect(),
+        }
+    }
+
+    #[must_use]
+    pub fn losing(mut self, what: impl Into<String>) -> Self {
+        self.loses = Some(what.into());
+        self
+    }
+
+    /// The label and the loss.
+    pub fn text(&self) -> String {
+        match &self.loses {
+            Some(what) => format!("{} This loses {what}.", self.label),
+            None => self.label.clone(),
+        }
+    }
+
+    /// Each choice with its heading. Letters are used because numbers would suggest steps.
+    pub fn headed(choices: &[Self]) -> impl Iterator<Item = (String, &Self)> {
+        ('A'..).zip(choices).map(|(letter, choice)| match letter {
+            'A' => ("choice A".to_owned(), choice),
+            _ => (format!("or choice {letter}"), choice),
+        })
+    }
+
+    pub(super) fn first_commands(choices: &[Self]) -> Vec<String> {
+        choices
+            .first()
+            .map_or_else(Vec::new, |first| first.commands.clone())
+    }
+}
