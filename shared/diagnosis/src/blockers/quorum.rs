@@ -159,8 +159,7 @@ impl ClusterView<'_> {
         let commands = paused
             .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
             .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
-            .chain((needs_check || is_incomplete).then(|| self.recover_command()))
-            .collect();
+            .chain((needs_check || is_incomplete).then(|| self.recover_command()));
         Remedy::new(text, commands)
     }
 }

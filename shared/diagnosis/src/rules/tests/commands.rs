@@ -202,7 +202,8 @@ fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() 
 fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
     let mut observation: Observation =
         serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
-    let commands = |o: &Observation| findings(o.clone()).remove(0).remedy.commands;
+    let commands =
+        |o: &Observation| Vec::from_iter(findings(o.clone())[0].remedy.all_commands().cloned());
     assert_eq!(top(observation.clone()), "node-down-with-member");
     assert_eq!(
         commands(&observation),

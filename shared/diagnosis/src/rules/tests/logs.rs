@@ -305,7 +305,13 @@ fn a_removed_member_that_still_starts_is_on_top() {
     assert_eq!(ids(&assessment), ["member-removed"]);
     assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
     assert_eq!(
-        assessment.findings[0].remedy.commands,
+        Vec::from_iter(
+            assessment.findings[0]
+                .remedy
+                .choices
+                .iter()
+                .map(|it| it.commands.concat())
+        ),
         [
             "kubectl etcd-replace node etcd-n3 --docker-host 'ssh://root@{address}'",
             "kubectl etcd-replace remove etcd-n3 --docker-host 'ssh://root@{address}'"
