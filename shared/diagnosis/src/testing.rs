@@ -3,6 +3,9 @@
 //! A healthy three-member cluster for tests to break.
 #![allow(clippy::unwrap_used)]
 
+pub mod nodes;
+pub mod procedures;
+
 use jiff::Timestamp;
 
 use crate::model::{

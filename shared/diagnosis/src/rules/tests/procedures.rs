@@ -2,119 +2,15 @@
 
 //! Expired certificates, changed addresses, restarts by the kubelet and separate restores.
 
-use jiff::SignedDuration;
-
 use crate::model::{
-    CertificateFile, CertificateRole, CgroupDriver, Distribution, HostAddress, HostFacts,
-    KubeletFacts, MemberObservation, Observation, Probe, ProbeErrorKind, ProcessKind,
-    ProcessObservation, ProcessState, Severity, SigningFiles, Termination, Verdict, Via,
+    CertificateRole, CgroupDriver, Distribution, MemberObservation, Probe, ProbeErrorKind,
+    Severity, Verdict,
 };
 use crate::rules::{assess, grouped};
-use crate::testing::{
-    answered, at, certificate, cluster, crash_loop, findings, ids, listed, now, silence, top,
+use crate::testing::nodes::{
+    DAMAGE, all_expired, configure, expire, host, moved, on_nodes, process, set_addresses, stopped,
 };
-
-const DAMAGE: &str =
-    "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
-
-/// A cluster that was reached over ssh, with one certificate on each node.
-fn on_nodes(size: usize, distribution: Option<Distribution>) -> Observation {
-    let mut observation = cluster(size);
-    observation.access.via = Via::Ssh;
-    observation.access.flags = vec!["--ssh n1".to_owned()];
-    observation.access.distribution = distribution;
-    for index in 1..=size {
-        let file = |role| CertificateFile {
-            role,
-            path: "/pki/member.crt".to_owned(),
-            facts: certificate(index),
-            signing: Some(SigningFiles {
-                key: "/pki/member.key".to_owned(),
-                ca: "/pki/ca.crt".to_owned(),
-                ca_key: "/pki/ca.key".to_owned(),
-            }),
-        };
-        let process = process(&mut observation, index);
-        process.kind = match distribution {
-            Some(Distribution::Kubeadm) => ProcessKind::Pod,
-            _ => ProcessKind::LocalProcess,
-        };
-        process.host = Some(HostFacts {
-            certificates: vec![file(CertificateRole::Server), file(CertificateRole::Peer)],
-            settings_files: vec!["/etc/etcd.env".to_owned()],
-            unit: Some("etcd.service".to_owned()),
-            ..HostFacts::default()
-        });
-        let address = format!("10.0.0.{index}");
-        configure(&mut observation, index, &address, &address);
-        set_addresses(&mut observation, index, &[&address]);
-    }
-    observation
-}
-
-fn process(observation: &mut Observation, index: usize) -> &mut ProcessObservation {
-    at(observation, index).process.as_mut().unwrap()
-}
-
-fn host(observation: &mut Observation, index: usize) -> &mut HostFacts {
-    process(observation, index).host.as_mut().unwrap()
-}
-
-fn configure(observation: &mut Observation, index: usize, advertised: &str, listening: &str) {
-    let flags = &mut process(observation, index).config.flags;
-    for (flag, address, port) in [
-        ("initial-advertise-peer-urls", advertised, 2380),
-        ("advertise-client-urls", advertised, 2379),
-        ("listen-peer-urls", listening, 2380),
-        ("listen-client-urls", listening, 2379),
-    ] {
-        flags.insert(flag.to_owned(), format!("https://{address}:{port}"));
-    }
-}
-
-fn set_addresses(observation: &mut Observation, index: usize, addresses: &[&str]) {
-    let own = addresses.iter().map(|address| HostAddress {
-        address: address.parse().unwrap(),
-        interface: if address.starts_with("172.") {
-            "docker0"
-        } else {
-            "eth0"
-        }
-        .to_owned(),
-    });
-    host(observation, index).addresses = own.collect();
-}
-
-fn expire(observation: &mut Observation, index: usize, days_left: i64) {
-    for file in &mut host(observation, index).certificates {
-        file.facts.not_after = now() + SignedDuration::from_hours(24 * days_left);
-    }
-}
-
-fn all_expired(distribution: Option<Distribution>) -> Observation {
-    let mut observation = on_nodes(3, distribution);
-    for index in 1..=3 {
-        expire(&mut observation, index, -3);
-        silence(
-            at(&mut observation, index),
-            ProbeErrorKind::CertificateExpired,
-        );
-    }
-    observation
-}
-
-fn moved(size: usize, members: &[usize]) -> Observation {
-    let mut observation = on_nodes(size, None);
-    for &index in members {
-        set_addresses(
-            &mut observation,
-            index,
-            &["172.17.0.1", &format!("192.168.0.{index}")],
-        );
-        silence(at(&mut observation, index), ProbeErrorKind::NoRoute);
-    }
-    observation
-}
+use crate::testing::{answered, at, crash_loop, findings, ids, listed, silence, top};
 
 #[test]
 fn expired_certificates_are_one_finding_with_only_this_distribution_s_tool() {
@@ -269,27 +165,6 @@ fn nat_and_an_outdated_setting_are_not_moves() {
     let mut outdated = on_nodes(3, None);
     configure(&mut outdated, 2, "10.9.9.9", "10.0.0.2");
     assert_eq!(top(outdated), "");
-}
-
-/// The only member of a kubeadm cluster, which the kubelet has just stopped for the fifth time.
-fn stopped(change: impl FnOnce(&mut KubeletFacts)) -> Observation {
-    let mut observation = on_nodes(1, Some(Distribution::Kubeadm));
-    silence(at(&mut observation, 1), ProbeErrorKind::Refused);
-    let mut facts = KubeletFacts {
-        last_termination: Some(Termination {
-            started_at: Some(now() - SignedDuration::from_mins(3)),
-            finished_at: Some(now() - SignedDuration::from_mins(1)),
-            ..Termination::default()
-        }),
-        kubelet_driver: Some(CgroupDriver::Systemd),
-        runtime_driver: Some(CgroupDriver::Systemd),
-        ..KubeletFacts::default()
-    };
-    change(&mut facts);
-    host(&mut observation, 1).kubelet = Some(facts);
-    let process = process(&mut observation, 1);
-    (process.state, process.restart_count) = (ProcessState::Restarting, Some(5));
-    observation
 }
 
 #[test]
