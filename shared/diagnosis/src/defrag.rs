@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::human::human_bytes;
 
 use crate::blockers::{Candidate, quorum};
-use crate::model::{AlarmKind, Distribution, MemberId, Refusal, RefusalId};
+use crate::model::{AlarmKind, MemberId, Refusal, RefusalId};
 use crate::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
@@ -190,17 +190,7 @@ impl ClusterView<'_> {
             .saturating_mul(2)
             .next_multiple_of(1 << 20)
             .min((8 << 30).max(size + (1 << 30)));
-        let setting = match self.observation.distribution() {
-            Some(Distribution::Kubeadm) => format!("add `--quota-backend-bytes={new}` to /etc/kubernetes/manifests/etcd.yaml, and to `etcd.local.extraArgs` in the kubeadm-config ConfigMap"),
-            Some(Distribution::Kubespray) => format!("set `etcd_quota_backend_bytes: \"{new}\"` in the inventory and run `cluster.yml --tags=etcd`"),
-            Some(Distribution::Rke1) => format!("set `services.etcd.extra_args.quota-backend-bytes: {new}` in cluster.yml and run `rke up`"),
-            Some(Distribution::Rke2 | Distribution::K3s) => format!("add `quota-backend-bytes={new}` to `etcd-arg` in the server's config.yaml and restart the service"),
-            Some(Distribution::Talos) => format!("set `cluster.etcd.extraArgs.quota-backend-bytes: \"{new}\"` in the machine configuration and reboot"),
-            Some(Distribution::K0s) => format!("set `spec.storage.etcd.extraArgs.quota-backend-bytes: \"{new}\"` in k0s.yaml and restart k0s"),
-            Some(Distribution::Kops) => format!("set `ETCD_QUOTA_BACKEND_BYTES={new}` in `etcdClusters[].manager.env` and update the cluster"),
-            Some(Distribution::OpenShift) => "raise `spec.backendQuotaGiB` of the `etcd/cluster` object, if your release supports it".to_owned(),
-            _ => format!("set `--quota-backend-bytes={new}` or `ETCD_QUOTA_BACKEND_BYTES={new}` and restart it"),
-        };
+        let setting = self.observation.procedures().raise_quota(new);
         let sentence = format!(
             "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm stays active",
             member.label(),

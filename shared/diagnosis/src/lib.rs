@@ -5,12 +5,14 @@
 pub mod blockers;
 mod commands;
 pub mod defrag;
+pub mod distributions;
 pub mod explain;
 pub mod model;
 mod procedures;
 pub mod recovery;
 pub mod releases;
 pub mod rules;
+pub mod script;
 pub mod upgrade;
 pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.

@@ -8,6 +8,7 @@ use cli::invocation::in_own_words;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
 use diagnosis::rules::grouped;
+use diagnosis::script::indented;
 
 use super::table::table;
 use super::{ReportOptions, columns};
@@ -245,7 +246,7 @@ fn commands(out: &mut String, indentation: usize, commands: &[String]) {
             out,
             "{:indentation$}$ {}",
             "",
-            Style::Heading.paint(in_own_words(command))
+            Style::Heading.paint(indented(&in_own_words(command), indentation + 2))
         );
     }
 }

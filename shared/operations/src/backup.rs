@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{make_private_folder, sync_folder};
-use diagnosis::model::{ClusterId, Distribution};
+use diagnosis::model::ClusterId;
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
@@ -127,34 +127,6 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         bytes: saved.sum.bytes,
         sha256: saved.sum.trailer.computed_sha256,
         is_current: source.health.is_healthy(),
-        also_needed: also_needed(observation.distribution()),
+        also_needed: observation.procedures().backup_also_needs(),
     })
-}
-
-fn also_needed(distribution: Option<Distribution>) -> &'static str {
-    match distribution {
-        Some(Distribution::Kubeadm) => {
-            "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
-        }
-        Some(Distribution::Kubespray) => {
-            "the inventory, /etc/kubernetes/ssl and /etc/ssl/etcd/ssl, which have the CA keys, and any encryption configuration"
-        }
-        Some(Distribution::Rke1) => {
-            "cluster.yml and cluster.rkestate, which has the certificates and the encryption configuration"
-        }
-        Some(Distribution::Rke2) => {
-            "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted"
-        }
-        Some(Distribution::K3s) => {
-            "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted"
-        }
-        Some(Distribution::Talos) => {
-            "the machine configuration, which has the CA keys and the encryption secret"
-        }
-        Some(Distribution::K0s) => "the certificates and manifests, which `k0s backup` saves",
-        Some(Distribution::OpenShift) => "the static pod resources, which cluster-backup.sh saves",
-        _ => {
-            "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
-        }
-    }
 }

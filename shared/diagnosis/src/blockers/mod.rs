@@ -8,7 +8,6 @@ mod cause;
 mod cause_tests;
 mod cluster;
 mod membership;
-mod procedure;
 pub(crate) mod quorum;
 mod removal;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
 use super::{Choice, RefusalId};
+use crate::script::indented;
 
 /// A reason why a replacement must not proceed now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,11 +50,11 @@ impl Refusal {
         for (heading, choice) in Choice::headed(&self.choices) {
             hint += &format!("\n  {heading}: {}", choice.text());
             for command in &choice.commands {
-                hint += &format!("\n    $ {command}");
+                hint += &format!("\n    $ {}", indented(command, 6));
             }
         }
         for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
-            hint += &format!("\n  $ {command}");
+            hint += &format!("\n  $ {}", indented(command, 4));
         }
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
         match &self.override_flag {

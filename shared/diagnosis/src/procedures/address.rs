@@ -4,7 +4,6 @@
 
 use base::shell::{join, quote};
 
-use super::RESTART_CONTROLLERS;
 use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
 use crate::view::{ClusterView, MemberView, Move, host, is_loopback};
 
@@ -55,16 +54,8 @@ impl<'a> ClusterView<'a> {
             self.commands().health_command()
         });
         if moves.iter().any(|(_, it)| !is_loopback(&it.old)) {
-            text += match self.observation.distribution() {
-                Some(Distribution::Kubeadm) => {
-                    " Also change the address in the API server's load balancer, in DNS and in \
-                     your kubeconfigs."
-                }
-                _ => {
-                    " Also change the address in each API server's --etcd-servers and in the \
-                     configuration from which the nodes are installed."
-                }
-            };
+            let others = self.observation.procedures().other_users_of_address();
+            text += &format!(" Also change the address in {others}.");
         }
         Remedy::new(text, commands)
     }
@@ -85,11 +76,12 @@ impl<'a> ClusterView<'a> {
         let has_files = member
             .host()
             .is_some_and(|host| !host.settings_files.is_empty());
-        match self.observation.distribution() {
-            Some(Distribution::Rke1) if moved.has_old_settings => Some(format!(
-                "Put {new} in place of {} in cluster.yml, and run `rke up`.",
-                moved.old
-            )),
+        match self
+            .observation
+            .procedures()
+            .change_address(self, member, moved)
+        {
+            Some(text) if moved.has_old_settings => Some(text),
             _ if !paths.is_empty() => Some(format!(
                 "The CA's key is not on {name}, so first issue {} again with {new} as a subject \
                  alternative name.",
@@ -174,27 +166,12 @@ impl<'a> ClusterView<'a> {
             .into_iter()
             .flat_map(|host| &host.settings_files);
         let files = join(files.map(String::as_str));
-        let on_node = |command: &str| self.commands().on_member(member.seen, command);
-        if self.observation.distribution() != Some(Distribution::Kubeadm) {
-            let suffix = self.backup_suffix();
-            let edit = on_node(&format!(
-                "sed --follow-symlinks -i{suffix} {script} {files}"
-            ));
-            return std::iter::once(edit)
-                .chain(self.restart_service(member))
-                .collect();
-        }
-        // The kubelet would start a copy in its manifest directory as a second pod.
-        vec![
-            on_node(&self.kubeadm_backup()),
-            on_node(&format!("sed --follow-symlinks -i {script} {files}")),
-            on_node("systemctl try-restart kubelet"),
-            // pkill fails if nothing matches.
-            format!("{} || true", on_node(RESTART_CONTROLLERS)),
-        ]
+        self.observation
+            .procedures()
+            .edit_settings(self, member, &script, &files)
     }
 
-    pub(super) fn restart_service(&self, member: &MemberView<'_>) -> Option<String> {
+    pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<String> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.quorum_holds() || self.quorum.voters == 1 {

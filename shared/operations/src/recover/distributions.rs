@@ -2,46 +2,60 @@
 
 //! Distributions that would undo a recovery from outside, and their own procedures.
 
-mod rancher;
-
-use diagnosis::model::{Distribution, Observation, Refusal, RefusalId};
+use cluster::access::DiscoveredNode;
+use cluster::etcd::Endpoint;
+use cluster::systemd::{RancherServer, Source, Unit};
+pub(crate) use diagnosis::distributions::rancher::reset::Server;
+use diagnosis::distributions::rancher::reset::{self, DATA, JOIN_CONFIG, MANIFEST};
+use diagnosis::model::{Observation, Refusal, RefusalId, Remedy};
 use diagnosis::recovery::Evidence;
-pub(crate) use rancher::Server;
+use diagnosis::view::Target;
 
 pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
-    observation.distribution().and_then(procedure).is_some()
+    observation.procedures().recovery().is_some()
 }
 
-/// What to do, and the commands to run on the chosen member's node.
-fn procedure(distribution: Distribution) -> Option<(String, Vec<String>)> {
-    let single = |text: &str, command: &str| (text.to_owned(), vec![command.to_owned()]);
-    Some(match distribution {
-        Distribution::Kubeadm
-        | Distribution::Kubespray
-        | Distribution::Rke1
-        | Distribution::Etcdadm => return None,
-        Distribution::Rke2 | Distribution::K3s => ("follow these steps".to_owned(), Vec::new()),
-        Distribution::OpenShift => single(
-            "shut down the other control-plane nodes and restore the quorum on that member's node",
-            "sudo -E /usr/local/bin/quorum-restore.sh",
-        ),
-        Distribution::Talos => single(
-            "save that member's database, reset the control-plane nodes and bootstrap one of them from it",
-            "talosctl --nodes NODE bootstrap --recover-from FILE",
-        ),
-        Distribution::K0s => single(
-            "restore a backup on a new controller and join the others to it",
-            "sudo k0s restore FILE",
-        ),
-        Distribution::Kops => single(
-            "restore one of etcd-manager's backups",
-            "etcd-manager-ctl --backup-store=STORE restore-backup NAME",
-        ),
-        Distribution::Canonical | Distribution::Operator => (
-            "follow its disaster recovery procedure".to_owned(),
-            Vec::new(),
-        ),
-    })
+/// `None` unless the node was reached and has an RKE2 or k3s unit that can be interpreted.
+pub(crate) async fn read_server(
+    node: &DiscoveredNode,
+    target: &Target,
+    stamp: &str,
+) -> Option<Server> {
+    let machine = node.machine.as_ref().ok()?.as_ref();
+    let installation = node.installation.as_ref()?;
+    let distribution = installation.distribution.filter(|it| it.joins_itself())?;
+    let unit = installation.unit.clone()?;
+    let loaded = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
+    let settings = RancherServer::load(machine, distribution, Some(&loaded));
+    let settings = settings.await.ok()?;
+    let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
+    (endpoint.tls, endpoint.port) = (true, settings.join_port());
+    let join_file = Source::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
+    let fixed = settings
+        .setting("server")
+        .filter(|(_, source)| **source > join_file);
+    let reset = settings.reset_command();
+    let server = Server {
+        name: target.name.clone(),
+        url: endpoint.to_string(),
+        host: endpoint.host,
+        unit,
+        data_directory: settings.path(""),
+        drop_in_directory: settings.drop_in_directory.clone(),
+        fixed_server: fixed.map(|(value, source)| (value.to_owned(), source.to_string())),
+        reset_command: reset.words,
+        omitted: reset.omitted,
+        has_token: settings
+            .get("token")
+            .or(settings.get("token-file"))
+            .is_some(),
+        has_data: machine.exists(&settings.path(DATA)).await,
+        has_manifest: machine.exists(&settings.path(MANIFEST)).await,
+        is_provisioned_by_rancher: settings.is_provisioned_by_rancher,
+        stamp: stamp.to_owned(),
+    };
+    // After a lost connection, every file seems to be missing.
+    machine.check_connection().ok().map(|()| server)
 }
 
 /// Names the best member for the distribution's own procedure, which needs intact files.
@@ -51,7 +65,11 @@ pub(crate) fn refusal<'a>(
     servers: impl IntoIterator<Item = &'a Server>,
 ) -> Option<Refusal> {
     let distribution = observation.distribution()?;
-    let (steps, commands) = procedure(distribution)?;
+    let Remedy {
+        text: steps,
+        commands,
+        ..
+    } = distribution.procedures().recovery()?;
     let sentence = format!(
         "{} manages this cluster and has its own recovery procedure",
         distribution.name()
@@ -60,9 +78,9 @@ pub(crate) fn refusal<'a>(
     let servers: Vec<&Server> = servers.into_iter().collect();
     if servers
         .iter()
-        .any(|server| server.is_provisioned_by_rancher())
+        .any(|server| server.is_provisioned_by_rancher)
     {
-        return Some(refusal(rancher::RESTORE_IN_RANCHER.to_owned()));
+        return Some(refusal(reset::RESTORE_IN_RANCHER.to_owned()));
     }
     let best = evidence.best_intact_member();
     let choice = match best {
@@ -70,7 +88,7 @@ pub(crate) fn refusal<'a>(
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
             if distribution.joins_itself() {
-                refusal.steps = rancher::general_steps(distribution, " --cluster-reset-restore-path=SNAPSHOT");
+                refusal.steps = reset::general_steps(distribution, " --cluster-reset-restore-path=SNAPSHOT");
             }
             return Some(refusal);
         }
@@ -82,8 +100,8 @@ pub(crate) fn refusal<'a>(
     let mut refusal = refusal(remedy).with(commands);
     if distribution.joins_itself() {
         refusal.steps = best
-            .and_then(|best| rancher::steps(&best.name, &evidence.candidates, &servers))
-            .unwrap_or_else(|| rancher::general_steps(distribution, ""));
+            .and_then(|best| reset::steps(&best.name, &evidence.candidates, &servers))
+            .unwrap_or_else(|| reset::general_steps(distribution, ""));
     }
     Some(refusal)
 }

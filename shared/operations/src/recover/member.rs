@@ -137,7 +137,7 @@ impl Member {
         let machine = machine.ok().flatten();
         if distributions::has_own_procedure(request.observation) {
             if let Some(node) = &discovered {
-                self.server = distributions::Server::read(node, request.target, stamp).await;
+                self.server = distributions::read_server(node, request.target, stamp).await;
             }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {

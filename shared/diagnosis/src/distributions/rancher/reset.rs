@@ -6,62 +6,47 @@
 //! server is therefore pointed at the reset one before its data is moved.
 
 use base::shell::{join, quote};
-use cluster::access::DiscoveredNode;
-use cluster::etcd::Endpoint;
-use cluster::systemd::{RancherServer, Source, Unit};
-use diagnosis::model::Distribution;
-use diagnosis::recovery::Candidate;
-use diagnosis::view::Target;
-use serde_json::json;
 
-pub(super) const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \
+use crate::model::Distribution;
+use crate::recovery::Candidate;
+
+pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \
     configuration, so do not reset the cluster by hand. Copy every data directory, then restore an \
     etcd snapshot from the cluster's page in Rancher. Writes made after that snapshot are lost";
 
 /// The file that a replacement also uses for its join. It sorts after the usual configuration files.
-const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
-const DATA: &str = "server/db/etcd";
-const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
+pub const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
+pub const DATA: &str = "server/db/etcd";
+pub const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
 /// What was read on the node of one server.
-pub(crate) struct Server {
+pub struct Server {
     /// The name of its member.
-    name: String,
+    pub name: String,
     /// The host of its peer URL.
-    host: String,
-    unit: String,
-    settings: RancherServer,
-    has_data: bool,
-    has_manifest: bool,
+    pub host: String,
+    /// The URL at which other servers join it.
+    pub url: String,
+    pub unit: String,
+    /// `data-dir`, with a trailing slash.
+    pub data_directory: String,
+    pub drop_in_directory: String,
+    /// The `server` setting and its origin, if it overrides the join file.
+    pub fixed_server: Option<(String, String)>,
+    pub reset_command: Vec<String>,
+    /// The settings that `reset_command` omits, because they can hold credentials.
+    pub omitted: Vec<String>,
+    pub has_token: bool,
+    pub has_data: bool,
+    pub has_manifest: bool,
+    pub is_provisioned_by_rancher: bool,
     /// The time in the names of moved files.
-    stamp: String,
+    pub stamp: String,
 }
 
 impl Server {
-    /// `None` unless the node was reached and has an RKE2 or k3s unit that can be interpreted.
-    pub(crate) async fn read(node: &DiscoveredNode, target: &Target, stamp: &str) -> Option<Self> {
-        let machine = node.machine.as_ref().ok()?.as_ref();
-        let installation = node.installation.as_ref()?;
-        let distribution = installation.distribution.filter(|it| it.joins_itself())?;
-        let unit = installation.unit.clone()?;
-        let loaded = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
-        let settings = RancherServer::load(machine, distribution, Some(&loaded));
-        let settings = settings.await.ok()?;
-        let server = Self {
-            name: target.name.clone(),
-            host: Endpoint::parse(target.peer_urls.first()?, true).ok()?.host,
-            has_data: machine.exists(&settings.path(DATA)).await,
-            has_manifest: machine.exists(&settings.path(MANIFEST)).await,
-            stamp: stamp.to_owned(),
-            unit,
-            settings,
-        };
-        // After a lost connection, every file seems to be missing.
-        machine.check_connection().ok().map(|()| server)
-    }
-
-    pub(super) fn is_provisioned_by_rancher(&self) -> bool {
-        self.settings.is_provisioned_by_rancher
+    fn path(&self, relative: &str) -> String {
+        format!("{}{relative}", self.data_directory)
     }
 
     fn step(&self, action: &str, commands: &[String]) -> String {
@@ -75,74 +60,53 @@ impl Server {
     }
 
     fn aside(&self, relative: &str) -> String {
-        format!("{}.before-{}", self.settings.path(relative), self.stamp)
-    }
-
-    fn url(&self) -> String {
-        let (host, port) = (self.host.clone(), self.settings.join_port());
-        let tls = true;
-        Endpoint { tls, host, port }.to_string()
-    }
-
-    fn join_config(&self) -> String {
-        format!("{}/{JOIN_CONFIG}", self.settings.drop_in_directory)
-    }
-
-    /// The `server` setting, if it is made in a place that overrides the join file.
-    fn fixed_server(&self) -> Option<(&str, &Source)> {
-        let setting = self.settings.setting("server");
-        setting.filter(|(_, source)| **source > Source::File(self.join_config()))
+        format!("{}.before-{}", self.path(relative), self.stamp)
     }
 
     fn reset_step(&self) -> String {
-        let reset = self.settings.reset_command();
         let mut action = "copy the data and reset the cluster".to_owned();
-        if !reset.omitted.is_empty() {
+        if !self.omitted.is_empty() {
             action += &format!(
                 ". The reset command omits {}, which can hold credentials",
-                reset.omitted.join(", ")
+                self.omitted.join(", ")
             );
         }
-        let words: Vec<&str> = reset.words.iter().map(String::as_str).collect();
-        let copy = sudo(&["cp", "-aT", &self.settings.path(DATA), &self.aside(DATA)]);
+        let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
+        let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.aside(DATA)]);
         self.step(&action, &[copy, sudo(&words), self.systemctl("start")])
     }
 
     /// `recovered` are the servers that are in the new cluster by now.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
-        let (settings, file) = (&self.settings, self.join_config());
-        let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url() == value);
-        let action = match self.fixed_server() {
+        let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
+        let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
+        let action = match self.fixed_server.as_ref() {
             Some((value, source)) if !leads_to_recovered(value) => format!(
                 "first change `server` in {source} to {url} and run `sudo systemctl \
                  daemon-reload`. Then join the cluster"
             ),
             _ => "join the cluster".to_owned(),
         };
-        let mut lines = vec![format!("server: {}", json!(url))];
+        let mut lines = vec![format!("server: {}", yaml_string(url))];
         let mut commands = Vec::new();
-        if settings
-            .get("token")
-            .or(settings.get("token-file"))
-            .is_none()
-        {
-            let token = settings.path("server/token");
+        if !self.has_token {
+            let token = self.path("server/token");
             commands.push(sudo(&["test", "-s", &token]));
-            lines.push(format!("token-file: {}", json!(token)));
+            lines.push(format!("token-file: {}", yaml_string(&token)));
         }
-        commands.push(sudo(&["mkdir", "-p", &settings.drop_in_directory]));
+        commands.push(sudo(&["mkdir", "-p", &self.drop_in_directory]));
         commands.push(format!(
             "printf '%s\\n' {} | sudo tee {}",
             join(lines.iter().map(String::as_str)),
             quote(&file)
         ));
         if self.has_data {
-            commands.push(sudo(&["mv", "-T", &settings.path(DATA), &self.aside(DATA)]));
+            commands.push(sudo(&["mv", "-T", &self.path(DATA), &self.aside(DATA)]));
         }
         // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
         if self.has_manifest {
             let kept = self.aside("agent/etcd.yaml");
-            commands.push(sudo(&["mv", "-T", &settings.path(MANIFEST), &kept]));
+            commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &kept]));
         }
         // The start succeeds once the server has joined. Until then, each restart needs the file.
         commands.push([self.systemctl("start"), sudo(&["rm", &file])].join(" && "));
@@ -155,9 +119,9 @@ fn sudo(words: &[&str]) -> String {
 }
 
 /// The commands for each node. `None` if the settings of the member `best` could not be read.
-pub(super) fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
+pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
     let first = *servers.iter().find(|server| server.name == best)?;
-    let url = first.url();
+    let url = first.url.clone();
     let unread = members.iter().map(|member| member.name.as_str());
     let unread = unread.filter(|name| servers.iter().all(|server| server.name != *name));
     let unread = unread.collect::<Vec<_>>().join(", ");
@@ -175,7 +139,7 @@ pub(super) fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> O
     // A flag usually names the first server of the old cluster, so that server has to join earlier.
     let mut others = servers.to_vec();
     others.retain(|server| server.name != best);
-    others.sort_by_key(|server| server.fixed_server().is_some());
+    others.sort_by_key(|server| server.fixed_server.is_some());
     let mut recovered = vec![first];
     for server in others {
         steps.push(server.join_step(&url, &recovered));
@@ -188,7 +152,7 @@ pub(super) fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> O
 }
 
 /// The procedure for nodes whose settings are unknown. `flags` are added to the reset.
-pub(super) fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
+pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
     let program = distribution.name().to_lowercase();
     vec![
         "If a node has `config.yaml.d/50-rancher.yaml`, restore a snapshot in Rancher instead."
@@ -208,4 +172,8 @@ fn join_by_hand(names: &str, url: &str) -> String {
          because a server without `server` creates a new, empty cluster. Then rename `{DATA}` in \
          its data directory and start the unit."
     )
+}
+
+fn yaml_string(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
 }

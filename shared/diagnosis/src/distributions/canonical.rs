@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Canonical Kubernetes, which runs etcd as a service of the `k8s` snap.
+
+use base::shell::{join, quote};
+
+use super::{MemberProcedures, Procedures, Repair};
+use crate::model::{ListedMember, Remedy};
+
+pub(super) struct Canonical;
+
+impl Procedures for Canonical {
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        Some(self)
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new("follow its disaster recovery procedure", []))
+    }
+}
+
+impl MemberProcedures for Canonical {
+    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
+        let Repair { broken, suffix, .. } = repair;
+        let (data, arguments) = (
+            "/var/snap/k8s/common/var/lib/etcd/data/member",
+            "/var/snap/k8s/common/args/etcd",
+        );
+        let ListedMember {
+            id,
+            name,
+            peer_urls,
+            ..
+        } = broken.entry;
+        let pairs = repair.candidate.view.listed().flat_map(|(entry, _)| {
+            entry
+                .peer_urls
+                .iter()
+                .map(|url| format!("{}={url}", entry.name))
+        });
+        let cluster = format!("--initial-cluster={}", pairs.collect::<Vec<_>>().join(","));
+        let text = "Canonical Kubernetes manages this member. Take a backup and run these commands. \
+                    Do not use `k8s remove-node`, which deletes the node's data and certificates.";
+        let commands = [
+            broken.ssh("snap stop --disable k8s.etcd"),
+            repair.candidate.etcdctl(&format!("member remove {id}")),
+            broken.ssh(&format!("mv {data} {data}.{suffix}")),
+            broken.ssh(&format!("sed -i.{suffix} -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}")),
+            format!("printf '%s\\n' {} --initial-cluster-state=existing | {}", quote(&cluster), broken.ssh(&format!("tee -a {arguments}"))),
+            repair.candidate.etcdctl(&join(["member", "add", name, "--peer-urls", &peer_urls.join(",")])),
+            broken.ssh("snap start --enable k8s.etcd"),
+        ];
+        Remedy::new(text, commands)
+    }
+
+    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+        let text = "Remove the node through a healthy one. This also deletes the node's data if it is reachable.";
+        Remedy::new(
+            text,
+            [repair.peer.ssh(&format!(
+                "k8s remove-node --force {}",
+                quote(repair.broken.node)
+            ))],
+        )
+    }
+}

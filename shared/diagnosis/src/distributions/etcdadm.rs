@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! etcdadm, which installs etcd as a systemd service.
+
+use super::{Procedures, Vacancy};
+
+pub(super) struct Etcdadm;
+
+impl Procedures for Etcdadm {
+    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        vacancy.after_deleting_node([format!(
+            "Copy the CA files to the new machine, and run `etcdadm join https://{}:2379` there.",
+            vacancy.peer_address()
+        )])
+    }
+}

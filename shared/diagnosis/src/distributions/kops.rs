@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! kops, whose etcd-manager runs etcd and manages the member list.
+
+use super::{MemberProcedures, Procedures, Repair};
+use crate::model::Remedy;
+
+pub(super) struct Kops;
+
+impl Procedures for Kops {
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        Some(self)
+    }
+
+    fn raise_quota(&self, bytes: u64) -> String {
+        format!(
+            "set `ETCD_QUOTA_BACKEND_BYTES={bytes}` in `etcdClusters[].manager.env` and update the cluster"
+        )
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new(
+            "restore one of etcd-manager's backups",
+            ["etcd-manager-ctl --backup-store=STORE restore-backup NAME".to_owned()],
+        ))
+    }
+}
+
+impl MemberProcedures for Kops {
+    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
+        let broken = &repair.broken;
+        let text = format!(
+            "In kops, etcd-manager replaces a member whose volume is empty. On {}:\n\
+             - Stop etcd-manager by moving its etcd-main manifest out of /etc/kubernetes/manifests.\n\
+             - Move `state`, `data` and `data-trashcan` off the volume of {}.\n\
+             - Move the manifest back.\n\
+             Before kops 1.36, you must then remove the old member yourself:",
+            broken.node, broken.entry.name
+        );
+        let commands = [repair
+            .candidate
+            .etcdctl(&format!("member remove {}", broken.entry.id))];
+        Remedy::new(text, commands)
+    }
+
+    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+        let text = "etcd-manager replaces a lost machine by itself. To change the number of members, \
+                 edit `etcdClusters` and the instance groups.";
+        Remedy::new(text, ["kops edit cluster".to_owned()])
+    }
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The procedures that are printed for each distribution. The plugins never run them.
+
+mod canonical;
+mod etcdadm;
+mod k0s;
+mod kops;
+mod kubeadm;
+mod kubespray;
+mod openshift;
+mod operator;
+mod procedures;
+pub mod rancher;
+mod rke1;
+mod situation;
+mod talos;
+
+pub use procedures::{MemberProcedures, Procedures};
+pub use situation::{Names, Repair, Vacancy};

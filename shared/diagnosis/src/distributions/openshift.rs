@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! OpenShift, whose etcd operator manages the members.
+
+use base::shell::quote;
+
+use super::{MemberProcedures, Procedures, Repair};
+use crate::model::Remedy;
+
+pub(super) struct OpenShift;
+
+impl Procedures for OpenShift {
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        Some(self)
+    }
+
+    fn raise_quota(&self, _: u64) -> String {
+        "raise `spec.backendQuotaGiB` of the `etcd/cluster` object, if your release supports it"
+            .to_owned()
+    }
+
+    fn backup_also_needs(&self) -> &'static str {
+        "the static pod resources, which cluster-backup.sh saves"
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new(
+            "shut down the other control-plane nodes and restore the quorum on that member's node",
+            ["sudo -E /usr/local/bin/quorum-restore.sh".to_owned()],
+        ))
+    }
+}
+
+impl MemberProcedures for OpenShift {
+    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
+        let Repair {
+            broken,
+            peer,
+            suffix,
+            ..
+        } = repair;
+        let text = "OpenShift's etcd operator manages this member. Take a backup and run these commands. \
+                Newer releases also turn off the quorum guard and delete the member's secrets before \
+                the last one: see \"Replacing an unhealthy etcd member\" for your release.";
+        let on_node = |command: String| {
+            format!(
+                "oc debug node/{} -- chroot /host {command}",
+                quote(broken.node)
+            )
+        };
+        let commands = [
+            on_node(format!(
+                "mv /etc/kubernetes/manifests/etcd-pod.yaml /var/lib/etcd-pod.yaml.{suffix}"
+            )),
+            format!(
+                "oc rsh -n openshift-etcd etcd-{} etcdctl member remove {}",
+                quote(peer.node),
+                broken.entry.id
+            ),
+            on_node(format!(
+                "mv /var/lib/etcd/member /var/lib/etcd-member.{suffix}"
+            )),
+            format!(
+                r#"oc patch etcd cluster --type=merge -p '{{"spec":{{"forceRedeploymentReason":"replace-{}"}}}}'"#,
+                broken.entry.id
+            ),
+        ];
+        Remedy::new(text, commands)
+    }
+
+    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+        let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
+        Remedy::new(
+            text,
+            ["oc get machines --namespace openshift-machine-api -o wide".to_owned()],
+        )
+    }
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The topics on which distributions differ.
+
+use super::{
+    Repair, Vacancy, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift, operator,
+    rancher, rke1, talos,
+};
+use crate::model::{Distribution, Observation, Remedy};
+use crate::procedures::Due;
+use crate::script::step;
+use crate::view::{ClusterView, MemberView, Move};
+
+/// The defaults apply to etcd that was installed by hand.
+pub trait Procedures {
+    /// Returns the name of a member's node, if the member's name contains it.
+    fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {
+        Some(member)
+    }
+
+    /// Returns `Some` if the distribution would undo a change that the plugin makes to a member.
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        None
+    }
+
+    /// Returns the steps that add a machine in place of a removed one.
+    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        let text = "Install etcd on the new machine with its own name, addresses and certificates, \
+                            and with a current member in its `--initial-cluster`. Do not start it.";
+        vec![
+            text.to_owned(),
+            step("Join it:", [vacancy.candidate.join_command()]),
+        ]
+    }
+
+    /// Returns a clause that says how to set the quota.
+    fn raise_quota(&self, bytes: u64) -> String {
+        format!(
+            "set `--quota-backend-bytes={bytes}` or `ETCD_QUOTA_BACKEND_BYTES={bytes}` and restart it"
+        )
+    }
+
+    /// Names what a restore needs in addition to a snapshot.
+    fn backup_also_needs(&self) -> &'static str {
+        "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
+    }
+
+    /// Returns a clause and commands if the distribution would undo a recovery by the plugin.
+    fn recovery(&self) -> Option<Remedy> {
+        None
+    }
+
+    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+        match view
+            .observation
+            .distribution()
+            .filter(|_| self.member_procedures().is_some())
+        {
+            Some(owner) => Remedy::new(
+                format!(
+                    "They are managed by {}, so follow its procedure for rotating certificates.",
+                    owner.name()
+                ),
+                [],
+            ),
+            None => view.renew_with_openssl(due),
+        }
+    }
+
+    /// Returns instructions if a member's address cannot be changed by editing its files.
+    fn change_address(&self, _: &ClusterView<'_>, _: &MemberView<'_>, _: &Move) -> Option<String> {
+        None
+    }
+
+    /// Applies a sed script to a member's files, and restarts whatever reads them.
+    fn edit_settings(
+        &self,
+        view: &ClusterView<'_>,
+        member: &MemberView<'_>,
+        script: &str,
+        files: &str,
+    ) -> Vec<String> {
+        let edit = format!(
+            "sed --follow-symlinks -i{} {script} {files}",
+            view.backup_suffix()
+        );
+        let edit = view.commands().on_member(member.seen, &edit);
+        std::iter::once(edit)
+            .chain(view.restart_service(member))
+            .collect()
+    }
+
+    /// Names the places outside a node that contain its address.
+    fn other_users_of_address(&self) -> &'static str {
+        "each API server's --etcd-servers and in the configuration from which the nodes are installed"
+    }
+}
+
+/// What to do instead of `kubectl etcd-replace node` and `kubectl etcd-replace remove`.
+pub trait MemberProcedures {
+    fn replace_member(&self, repair: &Repair<'_>) -> Remedy;
+    fn remove_member(&self, repair: &Repair<'_>) -> Remedy;
+}
+
+struct Plain;
+
+impl Procedures for Plain {}
+
+impl Distribution {
+    pub fn procedures(self) -> &'static dyn Procedures {
+        match self {
+            Self::Canonical => &canonical::Canonical,
+            Self::Etcdadm => &etcdadm::Etcdadm,
+            Self::K0s => &k0s::K0s,
+            Self::Kops => &kops::Kops,
+            Self::Kubeadm => &kubeadm::Kubeadm,
+            Self::Kubespray => &kubespray::Kubespray,
+            Self::OpenShift => &openshift::OpenShift,
+            Self::Operator => &operator::Operator,
+            Self::Rke1 => &rke1::Rke1,
+            Self::Talos => &talos::Talos,
+            Self::K3s => &rancher::K3S,
+            Self::Rke2 => &rancher::RKE2,
+        }
+    }
+}
+
+impl Observation {
+    pub fn procedures(&self) -> &'static dyn Procedures {
+        self.distribution().map_or(&Plain, Distribution::procedures)
+    }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Talos, whose nodes are reached only through its API.
+
+use base::shell::quote;
+
+use super::{MemberProcedures, Names, Procedures, Repair};
+use crate::model::Remedy;
+
+pub(super) struct Talos;
+
+impl Procedures for Talos {
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        Some(self)
+    }
+
+    fn raise_quota(&self, bytes: u64) -> String {
+        format!(
+            "set `cluster.etcd.extraArgs.quota-backend-bytes: \"{bytes}\"` in the machine configuration and reboot"
+        )
+    }
+
+    fn backup_also_needs(&self) -> &'static str {
+        "the machine configuration, which has the CA keys and the encryption secret"
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new(
+            "save that member's database, reset the control-plane nodes and bootstrap one of them from it",
+            ["talosctl --nodes NODE bootstrap --recover-from FILE".to_owned()],
+        ))
+    }
+}
+
+impl MemberProcedures for Talos {
+    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
+        let Repair { broken, peer, .. } = repair;
+        let text = format!(
+            "Talos manages this member, and rejoins it after a reset. The reset erases all of /var on {}, \
+         including any local volumes, so drain the node and copy what you need first.",
+            broken.node
+        );
+        let on = |member: &Names<'_>, command: &str| {
+            format!("talosctl --nodes {} {command}", quote(member.address))
+        };
+        let commands = [
+            on(peer, "etcd snapshot etcd-backup.db"),
+            on(peer, &format!("etcd remove-member {}", broken.entry.id)),
+            on(
+                broken,
+                "reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL",
+            ),
+        ];
+        Remedy::new(text, commands)
+    }
+
+    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+        let text =
+            "If the node works, run `talosctl etcd leave` on it. If it is gone, run this command.";
+        Remedy::new(
+            text,
+            [format!(
+                "talosctl --nodes {} etcd remove-member {}",
+                quote(repair.peer.address),
+                repair.broken.entry.id
+            )],
+        )
+    }
+}
