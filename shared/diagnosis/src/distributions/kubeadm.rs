@@ -4,7 +4,7 @@
 
 use super::{Procedures, Vacancy};
 use crate::model::{CertificateRole, Remedy};
-use crate::procedures::{Due, has_ca};
+use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
 use crate::script::step;
 use crate::view::{ClusterView, MemberView};
 

@@ -8,7 +8,7 @@ use base::shell::quote;
 
 use super::{Procedures, Vacancy};
 use crate::model::Remedy;
-use crate::procedures::{Due, has_ca};
+use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
 use crate::view::ClusterView;
 
 pub(super) struct Rancher {

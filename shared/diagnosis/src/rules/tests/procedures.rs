@@ -10,7 +10,7 @@ use crate::rules::{assess, grouped};
 use crate::testing::nodes::{
     DAMAGE, all_expired, configure, expire, host, moved, on_nodes, process, set_addresses, stopped,
 };
-use crate::testing::{answered, at, crash_loop, findings, ids, listed, silence, top};
+use crate::testing::{answered, at, cluster, crash_loop, findings, ids, listed, silence, top};
 
 #[test]
 fn expired_certificates_are_one_finding_with_only_this_distribution_s_tool() {
