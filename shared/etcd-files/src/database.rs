@@ -10,25 +10,22 @@ use super::salvage::find_lost;
 use super::source::Source;
 use super::state::walk_state;
 
-/// Bytes of a meta page that are looked at: page header and fields.
+/// The size of a meta page's header and fields.
 const META_BYTES: usize = 80;
-/// What bbolt takes when no meta page tells the page size.
+/// The page size that bbolt assumes if neither meta page is valid.
 pub const USUAL_PAGE_BYTES: u32 = 4096;
 
-/// Pages looked at to tell whether a file is a database at all.
+/// The number of pages that are examined to recognise a database.
 const SNIFFED_PAGES: u64 = 64;
 
-/// How to look at a database.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckOptions {
-    /// Which hash to compute.
     pub hash: HashWish,
-    /// Threads for the pages.
     pub threads: usize,
 }
 
 impl CheckOptions {
-    /// As many threads as this machine has use for.
+    /// Uses one thread per processor, up to eight.
     pub fn for_this_machine() -> Self {
         let threads = std::thread::available_parallelism().map_or(2, |count| count.get().min(8));
         Self {
@@ -47,8 +44,8 @@ impl Default for CheckOptions {
     }
 }
 
-/// Checks the bbolt database in `source` (without a snapshot's trailer) and says everything
-/// about it. Never fails: what cannot be read is a fault. `progress` hears how far it is.
+/// Checks the bbolt database in `source`, which must not include a snapshot's trailer. Read errors
+/// are reported as faults.
 pub fn check_source(
     source: &dyn Source,
     options: CheckOptions,
@@ -132,10 +129,10 @@ impl DbReport {
         self.judge();
     }
 
-    /// Draws the verdict from the faults.
+    /// Derives the verdict from the faults.
     pub(crate) fn judge(&mut self) {
         self.verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
-        // Pages of two moments do not fit together, whatever is the matter with the file.
+        // Pages that were read at different times can disagree even in a sound file.
         if self.changed_while_read {
             self.verdict = Verdict::Unknown;
         }
@@ -144,7 +141,7 @@ impl DbReport {
     }
 }
 
-/// The two meta pages.
+/// Reads and validates both meta pages.
 pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
     let read = |offset| {
         let left = source
@@ -188,7 +185,7 @@ fn tell_metas(metas: &[Result<Meta, MetaFault>; 2], file_bytes: u64, faults: &mu
         .find_map(|meta| meta.ok())
         .map_or(USUAL_PAGE_BYTES, |m| m.page_size);
     let other_is_valid = metas.iter().any(Result::is_ok);
-    // bbolt reads one page before anything else, then wants two, then shows the first fault.
+    // bbolt reads one page, then requires two pages, and then reports the first invalid meta.
     let opens_with = if file_bytes < u64::from(USUAL_PAGE_BYTES) {
         "invalid database".to_owned()
     } else if file_bytes < 2 * u64::from(page_bytes) {
@@ -217,8 +214,8 @@ fn tell_metas(metas: &[Result<Meta, MetaFault>; 2], file_bytes: u64, faults: &mu
     }
 }
 
-/// Whether the bytes are bbolt's at all, however damaged: a magic number, or a page among the
-/// first that knows its own number.
+/// Returns whether the source may be a bbolt file, however damaged. It must be empty, have the
+/// magic number, or have an early page whose header holds its own id.
 pub(crate) fn looks_like_bbolt(source: &dyn Source) -> bool {
     let page_bytes = u64::from(USUAL_PAGE_BYTES);
     let has_magic = |meta: &Result<Meta, MetaFault>| {

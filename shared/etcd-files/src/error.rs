@@ -5,38 +5,17 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
-/// Why a file of etcd could not be looked at; damage inside a readable file is a
-/// [`Fault`](super::Fault), not an error.
+/// A failure to find or open etcd's files. Damage within a file is a [`Fault`](super::Fault).
 #[derive(Debug, Error)]
 pub enum DbError {
-    /// Nothing is there.
     #[error("no such file or directory: \"{}\"", path.display())]
-    NotFound {
-        /// The path asked for.
-        path: PathBuf,
-    },
-    /// The operating system refused or failed.
+    NotFound { path: PathBuf },
     #[error("cannot read \"{}\"", path.display())]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// What it said.
-        source: io::Error,
-    },
-    /// A directory without etcd's files in it.
+    Io { path: PathBuf, source: io::Error },
     #[error("\"{}\" contains no etcd data: it has neither member/snap/db nor a WAL", path.display())]
-    NotADataDir {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// A file that is neither a database, a WAL segment nor a raft snapshot.
+    NotADataDir { path: PathBuf },
     #[error("\"{}\" is not an etcd file: {why}", path.display())]
-    NotEtcd {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        why: String,
-    },
+    NotEtcd { path: PathBuf, why: String },
 }
 
 impl DbError {

@@ -11,11 +11,7 @@ use super::report::{DbReport, Trailer, Verdict};
 use super::snapshot::{has_trailer, hash_of};
 use super::source::{FileSource, Prefix, Source as _};
 
-/// Checks a `db` file or a snapshot. A snapshot's sha256 is computed on a thread of its own
-/// beside the walk. `progress` hears how far it is.
-///
-/// # Errors
-/// When the file cannot be opened.
+/// Checks a `db` file or a snapshot. A snapshot's SHA-256 is computed on a separate thread.
 pub fn check_file(
     path: &Path,
     options: CheckOptions,
@@ -25,9 +21,6 @@ pub fn check_file(
 }
 
 /// Checks a snapshot whose checksum was computed while it was written.
-///
-/// # Errors
-/// The file cannot be read.
 pub fn check_streamed(path: &Path, trailer: Trailer) -> Result<DbReport, DbError> {
     check_with(path, CheckOptions::default(), Some(trailer), &|_| {})
 }
@@ -58,7 +51,7 @@ fn check_with(
         let trailer = thread.and_then(|thread| match thread.map(ScopedJoinHandle::join) {
             Ok(Ok(trailer)) => trailer.ok(),
             Ok(Err(panic)) => std::panic::resume_unwind(panic),
-            // The system gives no more threads.
+            // No thread could be spawned.
             Err(_) => hash().ok(),
         });
         (report, known.or(trailer))
@@ -80,7 +73,7 @@ fn check_with(
     report.changed_while_read = changed || read_metas(&file) != before;
     report.judge();
     if is_snapshot && report.trailer.is_none() && report.verdict != Verdict::Damaged {
-        // Its bytes are as good as its sha256, and that nobody knows.
+        // A snapshot is not sound unless its checksum was verified.
         report.verdict = Verdict::Unknown;
         report.can_be_restored_from = false;
     }

@@ -4,26 +4,24 @@ use serde::Serialize;
 
 use super::fault::Severity;
 
-/// A fault of a WAL segment, of a raft snapshot, or between the files of a data dir.
+/// A fault in a WAL segment or raft snapshot, or a disagreement between a member's files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FileFault {
-    /// What is wrong.
     #[serde(flatten)]
     pub kind: FileFaultKind,
-    /// How bad.
     pub severity: Severity,
-    /// The kind in words.
+    /// A description of `kind`.
     pub words: String,
-    /// The file, by name.
+    /// The file's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// Byte offset in it.
+    /// The byte offset in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
-    /// What etcd says when it starts on these files; empty when it does not notice.
+    /// etcd's predicted messages at start-up. Empty if etcd does not notice the fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub etcd_says: Vec<String>,
-    /// Whether it is of a segment that holds no entry which the member still needs.
+    /// Whether the fault is in a segment whose entries the member no longer needs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_before_start: bool,
 }
@@ -32,55 +30,44 @@ pub struct FileFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum FileFaultKind {
-    /// The checksum of a record does not fit.
+    /// A record's checksum does not match the running checksum.
     RecordCrc {
-        /// What the record says.
         stored: u32,
-        /// What the chain gives.
         computed: u32,
     },
-    /// The checksum a segment begins with is not the one the segment before ended with.
+    /// A segment's initial checksum differs from the previous segment's final one.
     ChainCrc {
-        /// What the segment begins with.
         stored: u32,
-        /// What the segment before ended with.
         computed: u32,
     },
     /// A record cannot be decoded, or is of no known type.
     RecordBroken {
-        /// What is wrong.
         why: String,
     },
-    /// A record claims more bytes than are left of the file, or than etcd ever writes.
+    /// A record's length exceeds the `left` bytes of the file, or any length that etcd writes.
     RecordTooLong {
-        /// Bytes claimed.
         bytes: u64,
-        /// Bytes left.
         left: u64,
     },
     /// The last record of the last segment was not written completely: normal after a crash.
     TornTail,
-    /// It looks like that, but whole records follow within the bytes that it claims.
+    /// A record looks torn, but its claimed length covers a complete record at `follows_at`.
     BrokenLength {
-        /// Where the first of them begins.
         follows_at: u64,
     },
-    /// Zeros or a torn record end the log, and whole records follow them.
+    /// Zeros or a torn record end the log, but a complete record follows at `follows_at`.
     RecordsBehindEnd {
-        /// Where the first of them begins.
         follows_at: u64,
     },
-    /// The last segment ends with its last record, without the space etcd reserves ahead.
+    /// The last segment lacks the space that etcd preallocates.
     NoReservedSpace,
     /// The last segment is full. etcd starts a new one as soon as that happens.
     LastSegmentFull,
-    /// Bytes behind the end of the log.
+    /// Non-zero bytes follow the end of the log.
     BytesBehindEnd,
     /// A segment is missing between two others.
     SequenceGap {
-        /// The number expected.
         expected: u64,
-        /// The number found.
         found: u64,
     },
     /// The segments begin after the entry the member has to start from.
@@ -92,18 +79,14 @@ pub enum FileFaultKind {
     },
     /// Two segments belong to different members or clusters.
     MetadataConflict,
-    /// Entry indexes jump.
+    /// Entry `found` directly follows entry `after`, and those between are missing.
     EntryGap {
-        /// The entry before.
         after: u64,
-        /// The one that follows.
         found: u64,
     },
-    /// The hard state says more is committed than the log holds.
+    /// The hard state's commit index is beyond the last entry.
     CommitPastEnd {
-        /// What is committed.
         commit: u64,
-        /// The last entry.
         last_index: u64,
     },
     /// The database holds entries that the log no longer has.
@@ -113,43 +96,34 @@ pub enum FileFaultKind {
         /// The last entry of the log.
         last_index: u64,
     },
-    /// No segment at all.
     WalMissing,
-    /// A raft snapshot whose checksum does not fit.
+    /// A raft snapshot's checksum does not match its data.
     SnapshotCrc {
-        /// What the file says.
         stored: u32,
-        /// What its bytes give.
         computed: u32,
     },
-    /// A raft snapshot that cannot be decoded.
     SnapshotBroken {
-        /// What is wrong.
         why: String,
     },
     /// The name and the content of a raft snapshot disagree.
     SnapshotName {
-        /// The index inside.
         index: u64,
-        /// The term inside.
         term: u64,
     },
-    /// The log does not know the raft snapshot.
+    /// The log has no record of the raft snapshot.
     SnapshotNotInWal {
-        /// Its index.
         index: u64,
-        /// Whether the member can start without it: from an older one, or from the first entry.
+        /// Whether the member can start from an older snapshot or from the first entry instead.
         is_passed_over: bool,
     },
-    /// The database is older than the raft snapshot, and the database that came with the
-    /// snapshot is not there.
+    /// The database is older than the raft snapshot, and the snapshot's `.snap.db` is missing.
     SnapshotDatabaseMissing {
         /// The snapshot's index.
         index: u64,
         /// The last entry applied to the database.
         consistent_index: u64,
     },
-    /// The database that came with the raft snapshot, which etcd would take, is damaged.
+    /// The `.snap.db` that etcd would start from is damaged.
     SnapshotDatabaseDamaged {
         /// The snapshot's index.
         index: u64,
@@ -158,11 +132,9 @@ pub enum FileFaultKind {
     },
     /// There is a log but no database.
     DatabaseMissing,
-    /// A file etcd put aside as broken, or left behind.
+    /// A temporary or `.broken` file that etcd left behind.
     LeftOver,
-    /// The operating system could not read it.
     Unreadable {
-        /// What it said.
         error: String,
     },
 }
@@ -298,8 +270,8 @@ impl FileFault {
         }
     }
 
-    /// Makes it a fault of a segment before the one that the member starts from. From 3.4.8 on etcd
-    /// looks through all of them for snapshots first, and ends at a fault (`wal.ValidSnapshotEntries`).
+    /// Marks the fault as preceding the member's starting segment. It still stops etcd 3.4.8 and
+    /// later, which search all segments for snapshots (`wal.ValidSnapshotEntries`).
     pub(crate) fn set_before_start(&mut self) {
         self.is_before_start = true;
         self.words

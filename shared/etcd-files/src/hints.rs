@@ -10,7 +10,7 @@ use crate::{DbError, WalIdentityError};
 
 impl Explain for DbError {
     fn kind(&self) -> Kind {
-        // As with a log that is not there: nothing can be said about the files.
+        // A missing or unreadable file shows nothing about the member's health.
         Kind::Unknown
     }
 

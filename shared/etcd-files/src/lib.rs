@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads etcd's files offline: the bbolt database or snapshot, the WAL, the raft snapshots.
+//! Checks etcd's files offline: the bbolt database or snapshot, the WAL and the raft snapshots.
 //!
-//! Everything here is read-only, bounded in memory, and takes any bytes: what is wrong becomes a
-//! fault with a place, never a panic. `docs/reference/db.md` says what is checked and what it means. What a
-//! person gets to see of it is made elsewhere (`shared::db`).
+//! The checks are read-only, use bounded memory and report invalid input as faults instead of
+//! panicking. `docs/reference/db.md` describes them, and the `db-report` crate prints the results.
 //!
-//! A crate of its own because it goes over every byte of a file: it is built for speed, the
-//! programs around it for size.
+//! This crate processes every byte of a file, so it is optimised for speed instead of size.
 
 mod check;
 mod database;

@@ -1,42 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a check tells of its own progress, from several threads.
+/// A progress event, which any thread of a check may send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// A part of the work begins.
-    Begins {
-        /// Which.
-        part: Part,
-        /// Bytes it will look at, at most.
-        bytes: u64,
-    },
-    /// So many more bytes were looked at.
+    /// A phase starts, and will read at most `bytes`.
+    Begins { part: Part, bytes: u64 },
+    /// This many more bytes were read.
     Bytes(u64),
 }
 
-/// The parts of a check; most files need only the first ones.
+/// The phases of a check. Most files need only a few of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Every page in use.
+    /// Walking every page in use.
     Pages,
-    /// Every page once more, one after the other.
+    /// Repeating the walk on one thread.
     PagesAgain,
-    /// The keys that found no room in the first count.
+    /// Counting the keys that did not fit in memory in an earlier pass.
     Keys,
-    /// What the hash needs to see again.
+    /// Rereading records for the hash.
     Hash,
-    /// Copies of what cannot be reached.
+    /// Searching for copies of unreachable records.
     Lost,
-    /// What can still be read, to compare.
+    /// Comparing those copies with the reachable records.
     Readable,
-    /// The state before the last commit.
+    /// Checking the state before the last commit.
     OlderState,
-    /// The pages that are not in use, for records that the tree has lost.
+    /// Searching unused pages for records that the tree has lost.
     Unlinked,
-    /// The write-ahead log.
+    /// Checking the write-ahead log.
     Log,
-    /// Every page, linked or not, for a salvage.
+    /// Reading every page, linked or not, for a salvage.
     AllPages,
-    /// A new database.
+    /// Writing a new database.
     Writing,
 }

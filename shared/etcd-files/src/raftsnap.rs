@@ -13,24 +13,22 @@ use super::window::Window;
 
 /// Bytes hashed at a time.
 const CHUNK_BYTES: u64 = 1024 * 1024;
-/// The metadata is some hundred bytes.
+/// Real metadata has a few hundred bytes.
 const MAX_METADATA_BYTES: u64 = 1024 * 1024;
 
 /// A raft snapshot `member/snap/<term>-<index>.snap`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RaftSnapshot {
-    /// The file name.
     pub name: String,
-    /// The entry it stands for.
+    /// The index of the last entry that the snapshot covers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
     /// The term of that entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// Who voted then.
+    /// The voters and learners at that entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conf_state: Option<ConfState>,
-    /// What is wrong with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault: Option<FileFault>,
 }
@@ -178,7 +176,7 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
     Some(store)
 }
 
-/// The fields of the message in `from..to`; `None` when it is none. At most some dozens.
+/// Locates the fields of the message in `from..to`. Returns `None` if it is invalid or has over 64.
 fn fields(window: &mut Window<'_>, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Field)>>> {
     let mut fields = Vec::new();
     let mut at = from;

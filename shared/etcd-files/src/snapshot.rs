@@ -7,18 +7,18 @@ use sha2::{Digest as _, Sha256};
 use super::report::Trailer;
 use super::source::Source;
 
-/// Bytes of the sha256 behind the pages.
+/// The size of the SHA-256 that follows the pages.
 const TRAILER_BYTES: usize = 32;
 /// Bytes hashed at a time.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// Whether a file of this size ends in a sha256: pages are multiples of 512 bytes, and etcd
-/// itself tells by the remainder of 32 (`etcdutl/snapshot`).
+/// Returns whether a file of this size ends with a SHA-256. Pages are multiples of 512 bytes, so
+/// the remainder shows it. `etcdutl/snapshot` uses the same test.
 pub(crate) fn has_trailer(file_bytes: u64) -> bool {
     file_bytes % 512 == TRAILER_BYTES as u64
 }
 
-/// Hashes a snapshot and compares with its trailer.
+/// Returns a snapshot's stored and computed checksums.
 pub(crate) fn hash_of(source: &dyn Source) -> io::Result<Trailer> {
     let mut verifier = SnapshotVerifier::default();
     let mut chunk = vec![0; CHUNK_BYTES];
@@ -38,38 +38,32 @@ pub(crate) fn hash_of(source: &dyn Source) -> io::Result<Trailer> {
         .map_err(|_| io::ErrorKind::UnexpectedEof.into())
 }
 
-/// Checks the sha256 of a snapshot while it streams in; the pages are checked afterwards with
-/// [`check_file`](super::check_file), which then finds the file in the page cache.
+/// Verifies a snapshot's SHA-256 during its download. The pages are checked afterwards by
+/// [`check_streamed`](super::check_streamed), while the file is still in the page cache.
 #[derive(Debug, Default)]
 pub struct SnapshotVerifier {
     hash: Sha256,
-    /// The last bytes seen: they may turn out to be the trailer.
+    /// The latest bytes, which are not hashed yet because they may be the trailer.
     tail: Vec<u8>,
     bytes: u64,
 }
 
-/// A snapshot that has streamed through completely.
+/// The size and checksums of a completely received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotSum {
-    /// Bytes in all, trailer included.
+    /// The size, including the trailer.
     pub bytes: u64,
-    /// The sha256 at its end beside the one computed.
     pub trailer: Trailer,
 }
 
-/// Why what streamed in is no whole snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// The size is not that of pages with a sha256 behind them: the stream broke off.
+    /// The size is not a whole number of pages plus a trailer.
     #[error("the snapshot is truncated after {bytes} bytes")]
-    BrokenOff {
-        /// Bytes that came.
-        bytes: u64,
-    },
+    BrokenOff { bytes: u64 },
 }
 
 impl SnapshotVerifier {
-    /// Takes the next bytes of the stream.
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
         let held = self.tail.len() + bytes.len();
@@ -83,10 +77,7 @@ impl SnapshotVerifier {
         self.tail.extend_from_slice(rest);
     }
 
-    /// Ends the stream.
-    ///
-    /// # Errors
-    /// When what came cannot be a whole snapshot.
+    /// Ends the stream. Fails if its size is impossible for a complete snapshot.
     pub fn finish(self) -> Result<SnapshotSum, SnapshotError> {
         if !has_trailer(self.bytes) || self.bytes <= TRAILER_BYTES as u64 {
             return Err(SnapshotError::BrokenOff { bytes: self.bytes });

@@ -5,25 +5,19 @@ use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// Bytes that can be read at any offset from several threads.
+/// Bytes that several threads can read at any offset.
 ///
-/// A file is read with positioned reads, never through a memory map: a mapped file that another
-/// process truncates, or a bad sector below it, kills the reader with SIGBUS, which no code can
-/// answer. A read says `UnexpectedEof` or the operating system's error instead, and that is a
-/// finding with an offset.
+/// Files are never memory-mapped, because truncation or a bad sector would kill the process with
+/// SIGBUS. A positioned read returns an error instead, which becomes a fault with an offset.
 pub trait Source: Sync {
-    /// Bytes at the time of opening.
+    /// Returns the size at the time of opening.
     fn len(&self) -> u64;
 
-    /// Whether there is nothing to read.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Fills `buffer` from `offset` on.
-    ///
-    /// # Errors
-    /// `UnexpectedEof` past the end, else what the operating system says.
+    /// Fills `buffer` from `offset`. Fails with `UnexpectedEof` past the end.
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 }
 
@@ -43,7 +37,7 @@ impl Source for &[u8] {
     }
 }
 
-/// A file opened for reading, with what it looked like then.
+/// An open file, with its size and modification time at opening.
 #[derive(Debug)]
 pub struct FileSource {
     file: File,
@@ -52,22 +46,15 @@ pub struct FileSource {
 }
 
 impl FileSource {
-    /// Opens `path` read-only. Takes no lock: holding one would keep an etcd from starting.
-    ///
-    /// # Errors
-    /// What the operating system says.
+    /// Opens `path` read-only. It takes no lock, because a lock would prevent etcd from starting.
     pub fn open(path: &Path) -> io::Result<Self> {
-        // Opening a pipe waits for somebody who writes into it.
+        // Opening a FIFO would block until it has a writer.
         if !std::fs::metadata(path)?.is_file() {
             return Err(not_a_file());
         }
         Self::new(File::open(path)?)
     }
 
-    /// The same for a file that is open already.
-    ///
-    /// # Errors
-    /// What the operating system says.
     pub fn new(file: File) -> io::Result<Self> {
         let stat = file.metadata()?;
         if !stat.is_file() {
@@ -80,10 +67,7 @@ impl FileSource {
         })
     }
 
-    /// Whether size or modification time differ from those at opening.
-    ///
-    /// # Errors
-    /// What the operating system says.
+    /// Returns whether the size or modification time has changed since opening.
     pub fn has_changed(&self) -> io::Result<bool> {
         let stat = self.file.metadata()?;
         Ok(stat.len() != self.bytes || stat.modified().ok() != self.modified)

@@ -15,7 +15,7 @@ use super::report::{BucketUse, HeldState, Sizes};
 use super::source::Source;
 use super::window::Window;
 
-/// Buckets whose records are looked at one by one.
+/// The metadata buckets whose records are decoded.
 const SMALL: [&str; 6] = [
     "meta",
     "members",
@@ -25,7 +25,7 @@ const SMALL: [&str; 6] = [
     "auth",
 ];
 
-/// A walk over what one meta page leads to.
+/// The result of walking the tree of one meta page.
 pub(crate) struct Walk<'a> {
     pub(crate) ground: Ground<'a>,
     pub(crate) state: HeldState,
@@ -35,8 +35,8 @@ pub(crate) struct Walk<'a> {
     pub(crate) key: Option<BucketTree>,
 }
 
-/// Walks everything `meta` leads to. With several threads a page with two parents may be
-/// blamed on either of them, so such a file is walked once more on one.
+/// Walks the tree of `meta`. If a page has two parents, the walk is repeated on one thread, because
+/// parallel threads could blame either parent.
 pub(crate) fn walk_state<'a>(
     source: &'a dyn Source,
     meta: &Meta,
@@ -137,7 +137,7 @@ fn walk_once<'a>(
         let says = EtcdText::both("index out of range");
         faults.push(Fault::new(kind, None, 0).at(place, vec![order]).says(says));
     }
-    // A broken list of buckets has its own faults already.
+    // If the root bucket is damaged, its faults already explain a missing bucket.
     let is_listed = lost.iter().all(|lost| !lost.bucket.is_empty());
     for name in ["key", "meta"] {
         if is_listed && !buckets.iter().any(|bucket| bucket.name == name) {
@@ -204,8 +204,8 @@ fn sizes(ground: &Ground<'_>) -> Sizes {
 }
 
 impl Walk<'_> {
-    /// Adds what can be told only when all pages in use are known: older bbolts mark the number
-    /// a misplaced page gives itself, and so trip over the page that rightly bears it.
+    /// Adds the predictions that need the full set of used pages. Old bbolt versions mark the id in
+    /// a misplaced page's header, and then fail at the page that really has that id.
     pub(crate) fn complete_texts(&self, faults: &mut [Fault]) {
         let mut window = Window::new(self.ground.source);
         for fault in faults {
@@ -233,7 +233,6 @@ impl Walk<'_> {
         }
     }
 
-    /// What is in the file, when it is no etcd database at all.
     pub(crate) fn content(&self) -> Option<&KeyContent> {
         self.state.content.as_ref()
     }

@@ -57,11 +57,11 @@ pub struct LogSummary {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Ending {
     Clean,
-    /// With an incomplete write, which is normal after a crash.
+    /// The last write is incomplete, which is normal after a crash.
     Torn,
-    /// Earlier than it once did.
+    /// The log has lost entries at its end.
     Cut,
-    /// At a damaged record, so that etcd cannot read it.
+    /// A record is damaged, so etcd cannot read the log.
     Damaged,
 }
 

@@ -4,18 +4,17 @@ use std::io;
 
 use super::source::Source;
 
-/// Bytes read ahead at first when the reads go forward; doubled while they go on to.
+/// The initial read-ahead. It doubles while reads stay sequential.
 const FIRST_AHEAD_BYTES: u64 = 16 * 1024;
-/// Bytes read ahead at most: as much as stays in the processor's cache until it is looked at.
+/// The largest read-ahead, which is small enough to stay in the processor's cache.
 const MOST_AHEAD_BYTES: u64 = 64 * 1024;
-/// How far forward a read may jump and still count as going forward.
+/// The largest forward jump that still counts as sequential.
 const NEAR_BYTES: u64 = 32 * 1024;
 
-/// Reads pieces of a source through one buffer; pages that lie one behind the other cost one
-/// system call for many.
+/// A buffered reader with read-ahead, so that one system call reads several adjacent pages.
 pub struct Window<'s> {
     source: &'s dyn Source,
-    /// Only the first `held` bytes count.
+    /// Only the first `held` bytes are valid.
     buffer: Vec<u8>,
     held: u64,
     start: u64,
@@ -37,7 +36,8 @@ impl<'s> Window<'s> {
         self.source
     }
 
-    /// The `bytes` at `offset`. The caller bounds `bytes`; the buffer grows to it.
+    /// Reads `bytes` bytes at `offset`. The caller must limit `bytes`, because the buffer grows to
+    /// fit.
     pub fn read(&mut self, offset: u64, bytes: usize) -> io::Result<&[u8]> {
         let wanted = bytes as u64;
         let end = offset
@@ -49,7 +49,7 @@ impl<'s> Window<'s> {
             if left < wanted {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            // Also where it begins with bytes that are held.
+            // A read that starts within the buffer also counts as sequential.
             let is_forward = self.held > 0
                 && offset > self.start
                 && offset.saturating_sub(held_end) <= NEAR_BYTES;
@@ -63,7 +63,7 @@ impl<'s> Window<'s> {
                 if ahead == wanted {
                     return Err(error);
                 }
-                // One bad sector in the read-ahead must not cost the pages before it.
+                // A bad sector in the read-ahead must not fail the requested bytes.
                 self.fill(offset, wanted)?;
             }
         }

@@ -3,17 +3,16 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Pages of one part.
 const PART_PAGES: u64 = 1 << 18;
 
 type Words = Box<[AtomicU64]>;
 
-/// One bit per page, shared by the threads of a walk. Its parts are made when the first page of them
-/// is set, so that a file may claim any size without taking the memory for it.
+/// One bit per page, shared between threads. Its parts are allocated on first use, so that a file
+/// that claims a huge size cannot exhaust memory.
 #[derive(Debug)]
 pub(crate) struct Bitmap {
     parts: Vec<OnceLock<Words>>,
-    /// Words of each part: fewer in a small file.
+    /// The number of words in each part, which is lower for a small file.
     words: u64,
 }
 
@@ -26,7 +25,7 @@ impl Bitmap {
         }
     }
 
-    /// Sets the bit; `false` when it was set already or lies outside.
+    /// Sets a bit. Returns false if it was already set or is out of range.
     pub(crate) fn set(&self, page: u64) -> bool {
         let make = || -> Words { (0..self.words).map(|_| AtomicU64::new(0)).collect() };
         let words = self.part(page).map(|part| part.get_or_init(make));
@@ -58,14 +57,12 @@ impl Bitmap {
         None
     }
 
-    /// Unsets every bit.
     pub(crate) fn clear(&self) {
         for word in self.words() {
             word.store(0, Ordering::Relaxed);
         }
     }
 
-    /// How many bits are set.
     pub(crate) fn count(&self) -> u64 {
         self.words()
             .map(|word| u64::from(word.load(Ordering::Relaxed).count_ones()))
@@ -81,7 +78,7 @@ impl Bitmap {
     }
 }
 
-/// The place of a page's word in its part.
+/// Returns the index of a page's word within its part.
 fn word_of(page: u64) -> usize {
     (page % PART_PAGES / 64) as usize
 }
@@ -121,7 +118,7 @@ mod tests {
 
     #[test]
     fn memory_is_taken_for_what_is_set_alone() {
-        // 256 TB of pages: as one piece 8 GB.
+        // This covers 256 TB of pages, and would take 8 GB if allocated at once.
         let map = Bitmap::new(1 << 36);
         let last = (1 << 36) - 1;
         assert!(map.set(last) && map.get(last) && !map.get(0));

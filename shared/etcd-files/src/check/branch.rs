@@ -3,12 +3,12 @@
 use super::leaf::MAX_KEY_BYTES;
 use crate::layout::{BranchElement, PAGE_HEADER_BYTES};
 
-/// Bytes of a branch page that are read. bbolt splits a node that outgrows a page (at most 64 KB)
-/// unless it has four keys or fewer (`node.splitTwo`), so none is larger.
+/// The largest valid branch page. bbolt splits a node that exceeds a page, which is at most 64 KB,
+/// unless the node has at most four keys (`node.splitTwo`).
 pub(crate) const MAX_BRANCH_BYTES: u64 = 256 * 1024;
 
-/// The keys of the first `count` elements; `None` for one that does not lie within the page, is
-/// longer than bbolt takes, or shares its bytes with others.
+/// Returns the keys of the first `count` elements. A key is `None` if it is outside the page,
+/// exceeds bbolt's limit or overlaps other keys.
 pub(crate) fn branch_keys(page: &[u8], count: u16) -> Vec<Option<&[u8]>> {
     let table_end = PAGE_HEADER_BYTES + usize::from(count) * BranchElement::BYTES;
     let mut room = page.len().saturating_sub(table_end);

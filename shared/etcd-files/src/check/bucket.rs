@@ -8,27 +8,27 @@ use crate::fault::{Fault, FaultKind, FaultLog, Step};
 use crate::layout::{BranchElement, BucketHeader, Meta, PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::Window;
 
-/// Units of a bucket at most, so that their list stays small.
+/// Limits the memory used by a bucket's list of units.
 const MAX_UNITS: usize = 100_000;
-/// Bytes of their keys at most; each unit holds two.
+/// Limits the total size of the units' boundary keys. Each unit stores two.
 const MAX_UNIT_KEY_BYTES: u64 = 8 * 1024 * 1024;
-/// Units that are enough for any number of threads.
+/// This many units keep any number of threads busy.
 const ENOUGH_UNITS: usize = 256;
-/// The same where leaves come next.
+/// This many units are enough if the next level consists of leaves.
 const ENOUGH_ABOVE_LEAVES: usize = 8;
-/// Levels looked down for the cut.
+/// The deepest level at which a bucket is split into units.
 const MAX_CUT_DEPTH: usize = 8;
 
-/// A bucket found in the bucket of buckets.
+/// A top-level bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct BucketTree {
-    /// The name as it is, for hashing.
+    /// The name's bytes, for hashing.
     pub(crate) raw_name: Vec<u8>,
-    /// The name as shown.
+    /// The name formatted for display.
     pub(crate) name: String,
-    /// Its place in the order etcd walks the buckets, from 1.
+    /// The bucket's position in etcd's walk, starting at 1.
     pub(crate) order: u32,
-    /// The way to it.
+    /// The path from the file's root page to the bucket.
     pub(crate) path: Vec<Step>,
     /// The root page, 0 when inline.
     pub(crate) root: u64,
@@ -36,7 +36,7 @@ pub(crate) struct BucketTree {
     pub(crate) inline: Vec<u8>,
 }
 
-/// The buckets of a file and what was wrong on the way to them.
+/// The top-level buckets, and the faults found in the root bucket that lists them.
 #[derive(Debug, Default)]
 pub(crate) struct Forest {
     pub(crate) buckets: Vec<BucketTree>,
@@ -45,7 +45,7 @@ pub(crate) struct Forest {
     pub(crate) lost: Vec<Lost>,
 }
 
-/// Only buckets may stand in the bucket of buckets.
+/// Rejects plain records, because the root bucket may contain only buckets.
 struct OnlyBuckets;
 
 impl Sink for OnlyBuckets {
@@ -54,7 +54,6 @@ impl Sink for OnlyBuckets {
     }
 }
 
-/// Walks the bucket of buckets.
 pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
     let mut walker = Walker::new(ground, Mode::Verify);
     let root = Unit {
@@ -119,7 +118,7 @@ impl BucketTree {
         }
     }
 
-    /// Walks all of it on this thread.
+    /// Walks the whole bucket on this thread.
     pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> UnitTally {
         if self.root == 0 {
             walker.inline(&self.name, self.order, &self.path, &self.inline, sink)
@@ -128,7 +127,7 @@ impl BucketTree {
         }
     }
 
-    /// How deep to cut it so that there are units enough for the threads, and not too many.
+    /// Chooses the depth at which to split the bucket into a suitable number of units.
     pub(crate) fn cut_depth(&self, ground: &Ground<'_>) -> usize {
         let mut window = Window::new(ground.source);
         let mut level = vec![self.root];
@@ -139,7 +138,7 @@ impl BucketTree {
             let mut next = Vec::new();
             let mut key_bytes = 0;
             for &page in &level {
-                // The leaves themselves, or something broken.
+                // This level has a leaf or a damaged page.
                 let Some(children) = children(ground, &mut window, page) else {
                     return depth;
                 };
@@ -152,7 +151,7 @@ impl BucketTree {
             let Some(&first) = next.first() else {
                 return depth;
             };
-            // A unit costs more than a leaf does.
+            // The overhead of a unit exceeds the cost of walking one leaf.
             let are_leaves = children(ground, &mut window, first).is_none();
             if are_leaves && level.len() >= ENOUGH_ABOVE_LEAVES {
                 return depth;
@@ -163,8 +162,7 @@ impl BucketTree {
     }
 }
 
-/// The children of a branch page with the length of their keys; `None` for a leaf or anything
-/// broken.
+/// Returns the key length and page id of each child, or `None` for a leaf or a damaged page.
 fn children(ground: &Ground<'_>, window: &mut Window<'_>, page: u64) -> Option<Vec<(u64, u64)>> {
     if page >= ground.file_pages.min(ground.high_water) {
         return None;

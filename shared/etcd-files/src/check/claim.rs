@@ -5,19 +5,19 @@ use crate::fault::{EtcdText, FaultKind, dies};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::Window;
 
-/// Pages looked through for one that an overflow past the end runs into; 1 GB of them.
+/// Limits the search for a page that an oversized overflow overlaps to 1 GB.
 const MAX_SCANNED: u64 = 262_144;
 
-/// A page that may be read on: header sound, in bounds, nobody else's.
+/// A page whose header is valid, and that is in bounds and referenced only once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Opened {
     pub(crate) header: PageHeader,
     pub(crate) offset: u64,
-    /// Bytes of the page with its overflow pages, as far as those are its own.
+    /// The size of the page and its overflow pages, up to the first that is already in use.
     pub(crate) bytes: u64,
 }
 
-/// A fault of one page, not yet placed in the tree.
+/// A fault of one page, without its location in the tree.
 #[derive(Debug)]
 pub(crate) struct PageFault {
     pub(crate) kind: FaultKind,
@@ -25,9 +25,9 @@ pub(crate) struct PageFault {
     pub(crate) says: Vec<EtcdText>,
 }
 
-/// Follows the reference to page `id`. The page comes back opened unless its head is broken;
-/// faults that leave the content readable come beside it. `stack` gives the pages above it in
-/// its bucket, itself included, when there is a fault to tell.
+/// Validates the header of page `id`, marks the page as visited, and appends to `faults`. Returns
+/// `None` if the content cannot be read. `stack` returns the pages from the bucket's root to this
+/// one, and is called only for a fault.
 pub(crate) fn claim(
     ground: &Ground<'_>,
     window: &mut Window<'_>,
@@ -72,7 +72,7 @@ pub(crate) fn claim(
             )
         };
     }
-    // The whole page at once: it will be wanted in a moment.
+    // Read the whole page, because the caller needs it next.
     let page_bytes = usize::try_from(ground.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
     let head = match window.read(offset, page_bytes) {
         Ok(bytes) => PageHeader::parse(bytes),
@@ -99,7 +99,7 @@ pub(crate) fn claim(
     }
     if !ground.visited.set(id) {
         let stack = stack();
-        // Itself is the last of them.
+        // The stack ends with this page, so a second occurrence is a cycle.
         let cycle = stack.iter().filter(|&&page| page == id).count() > 1;
         return fail(
             FaultKind::MultipleReferences { cycle },
@@ -123,8 +123,8 @@ pub(crate) fn claim(
     let pages = u64::from(head.overflow) + 1;
     let end = id + pages;
     if end > ground.high_water || end > ground.file_pages {
-        // bbolt claims the pages without looking where they are, and stops at the first that is
-        // another's, now or when it gets there.
+        // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
+        // use, either now or when its walk reaches that page.
         let looked_through = end.min(id + MAX_SCANNED);
         let taken = ground.visited.first_set(id + 1, looked_through);
         let says = taken.map_or_else(
@@ -137,8 +137,8 @@ pub(crate) fn claim(
         };
         return fail(kind, says);
     }
-    // It ends where another one begins, as bbolt's walk does: what lies there is not its own, and
-    // going on would read the same pages for every page that claims them.
+    // Like bbolt, stop at the first page that is already in use. Continuing would read the same
+    // pages again for every page that claims them.
     let taken = (id + 1..end).find(|&page| ground.is_reserved(page) || !ground.visited.set(page));
     if let Some(page) = taken {
         faults.push(PageFault {
@@ -154,8 +154,8 @@ pub(crate) fn claim(
     })
 }
 
-/// The page again, on a walk that has found it sound before; once in each such walk, since the
-/// pages of a damaged file may run in a circle.
+/// Opens a page that an earlier walk has checked. Each page opens only once per walk, because a
+/// damaged tree may have a cycle.
 pub(crate) fn reopen(ground: &Ground<'_>, window: &mut Window<'_>, id: u64) -> Option<Opened> {
     let offset = ground.offset(id);
     let page_bytes = usize::try_from(ground.page_bytes).ok()?;

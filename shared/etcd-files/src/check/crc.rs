@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The polynomial of CRC-32C, lowest power in the highest bit.
+/// The CRC-32C polynomial in reversed bit order.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
-/// `x` to the power of 2 to the power of the index, modulo the polynomial.
+/// `POWERS[n]` is `x^(2^n)` modulo the polynomial.
 const POWERS: [u32; 64] = powers();
 
-/// The CRC-32C of two byte strings one behind the other, by their own ones.
+/// Returns the CRC-32C of the concatenation of two byte strings, given the CRC of each.
 ///
-/// The first is multiplied by `x` to the number of bits that follow, by repeated squaring. The
-/// crate's own way of doing this squares matrices, which took most of the time of a walk.
+/// It multiplies `first` by `x` to the power of the number of following bits, using repeated
+/// squaring. The `crc32c` crate squares matrices instead, which would dominate the time of a walk.
 pub(crate) fn append_crc(first: u32, second: u32, second_bytes: u64) -> u32 {
     let mut shift = 1 << 31;
     let mut left = second_bytes;

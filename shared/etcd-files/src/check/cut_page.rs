@@ -6,13 +6,14 @@ use super::unit::UnitTally;
 use crate::fault::{EtcdText, dies};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
 
-/// Pages larger than this are not those of a machine.
+/// No supported machine has larger pages.
 const MOST_BYTES: u64 = 64 * 1024;
 
-/// What etcd says of the page `id`, which the file ends within. Of a mapped file the rest of its
-/// last page reads as zeros (mmap(2)), so etcd goes on with those: it meets keys of zeros, empty
-/// keys and children on page 0. What it meets first depends on the page and on where the cut is, so
-/// nothing of it is certain: without its elements a leaf is an empty one, and etcd starts.
+/// Predicts etcd's messages for a file that ends within page `id`.
+///
+/// The rest of a mapped page reads as zeros (mmap(2)), so etcd sees zeroed keys, empty keys and
+/// references to page 0. Every message is uncertain, because the result depends on where the file
+/// ends. If a leaf appears empty, etcd even starts.
 pub(crate) fn says_of_cut_page(
     ground: &Ground<'_>,
     id: u64,
@@ -58,7 +59,7 @@ pub(crate) fn says_of_cut_page(
                 }
             }
             texts.extend(dies::child_on_meta_page());
-            // Taken for a branch, page 0 has a first child far behind the end (its page size).
+            // Read as a branch, page 0 has a first child far beyond the end of the file.
             texts.extend(EtcdText::beyond_file());
             texts.extend(EtcdText::any_of(GARBAGE));
         }
@@ -71,8 +72,8 @@ pub(crate) fn says_of_cut_page(
     texts
 }
 
-/// What follows from zeros where records should be, in the order of etcd's start: in the walk, in
-/// the reading of records and buckets, at the first write.
+/// The messages that zeroed records cause, in the order of etcd's start: the page walk, decoding,
+/// and the first write.
 const GARBAGE: &[&str] = &[
     "than previous element",
     "than key of the next element in ancestor",
@@ -82,7 +83,7 @@ const GARBAGE: &[&str] = &[
     "zero-length inode key",
 ];
 
-/// The page as the memory map shows it.
+/// Returns the page padded with zeros, as a memory map shows it.
 fn padded(ground: &Ground<'_>, id: u64) -> Option<Vec<u8>> {
     let page_bytes = Some(ground.page_bytes).filter(|bytes| *bytes <= MOST_BYTES)?;
     let offset = ground.offset(id);

@@ -6,13 +6,13 @@ use crate::fault::{EtcdText, Fault, FaultKind, FaultLog};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, type_text, u64_at};
 use crate::window::Window;
 
-/// The count that says the true one stands in the first entry.
+/// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
-/// Entries read at once.
+/// The number of entries to read at once.
 const BATCH: u64 = 8192;
 
-/// Checks a stored free list against the pages in use; etcd does not store one on Linux.
-/// Gives back how many pages it holds.
+/// Checks a stored free list against the pages in use, and returns its length. etcd does not store
+/// one on Linux.
 pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Option<u64> {
     let page = ground.freelist?;
     let offset = ground.offset(page);
@@ -95,7 +95,7 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
                 None
             };
             match fault {
-                // A list may hold as many as the file has bytes for.
+                // The number of faults is limited only by the file's size.
                 Some(kind) if faults.is_full() => faults.count(&kind),
                 Some(kind) => faults.push(Fault::new(kind, Some(id), ground.offset(id))),
                 None => {}

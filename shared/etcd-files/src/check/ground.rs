@@ -7,32 +7,32 @@ use crate::layout::{Meta, NO_FREELIST};
 use crate::mvcc::Revision;
 use crate::source::Source;
 
-/// What every part of a walk needs to know about the file.
+/// The state that all threads share during a walk of a database.
 pub(crate) struct Ground<'a> {
     pub(crate) source: &'a dyn Source,
     pub(crate) page_bytes: u64,
     pub(crate) high_water: u64,
-    /// Whole pages the file has.
+    /// The number of complete pages in the file.
     pub(crate) file_pages: u64,
     /// The page of the stored free list, if there is one.
     pub(crate) freelist: Option<u64>,
     pub(crate) visited: Bitmap,
-    /// The same for a walk over pages that were checked before; cleared before each.
+    /// The visited pages of a repeated walk. It is cleared before each such walk.
     pub(crate) again: Bitmap,
     pub(crate) progress: &'a (dyn Fn(Progress) + Sync),
 }
 
-/// Pages looked at, at most: as many as bbolt can map (`maxMapSize`) with its usual page size. No disk
-/// holds more, but the size of a file is whatever somebody set it to.
+/// The most pages that bbolt can map at its usual page size (`maxMapSize`). A sparse file can claim
+/// to have more.
 const MOST_PAGES: u64 = 1 << 36;
-/// Characters of a key that are shown.
+/// The maximum number of characters shown of a key.
 const MAX_SHOWN: usize = 256;
 
-/// A range of keys of a bucket that cannot be reached.
+/// An unreachable range of a bucket's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lost {
     pub(crate) bucket: String,
-    /// The page at the head of what is lost.
+    /// The root page of the unreachable subtree.
     pub(crate) page: u64,
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
@@ -67,7 +67,7 @@ impl<'a> Ground<'a> {
     }
 }
 
-/// The place of a page as a report shows it.
+/// Describes a page's location for a report.
 pub(crate) fn place(bucket: &str, path: &[Step], from: Option<&[u8]>, to: Option<&[u8]>) -> Place {
     Place {
         bucket: (!bucket.is_empty()).then(|| bucket.to_owned()),
@@ -77,7 +77,7 @@ pub(crate) fn place(bucket: &str, path: &[Step], from: Option<&[u8]>, to: Option
     }
 }
 
-/// A key as it is shown: revisions of the bucket `key` as numbers, text as text, else hex.
+/// Formats a key as a revision, as text or, failing that, in hex.
 pub(crate) fn show_key(bucket: &str, key: &[u8]) -> String {
     if bucket == "key"
         && let Some(revision) = Revision::parse(key)

@@ -4,36 +4,35 @@ use super::unit::UnitTally;
 use crate::fault::{EtcdText, FaultKind, MAX_TOLD, dies};
 use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element};
 
-/// Bytes of a page (with overflow) that are held in memory at once; larger values are read in
-/// pieces.
+/// The largest leaf, including overflow, that is read at once. Larger leaves are read in pieces.
 pub(crate) const WHOLE_BYTES: u64 = 2 * 1024 * 1024;
-/// Bytes of a large value that a sink sees at once.
+/// The size of the first piece of a large value.
 pub(crate) const HEAD_BYTES: usize = 64 * 1024;
-/// Bytes of each further piece.
+/// The size of each later piece.
 pub(crate) const PIECE_BYTES: usize = 1024 * 1024;
 /// bbolt refuses longer keys (`MaxKeySize`).
 pub(crate) const MAX_KEY_BYTES: u32 = 32768;
 
-/// Buckets kept; etcd has ten.
+/// Far above the ten or so buckets that etcd creates.
 pub(crate) const MAX_BUCKETS: usize = 1000;
 
-/// Takes the keys and values of a bucket in order.
+/// Receives a bucket's keys and values in order.
 pub(crate) trait Sink: Send {
-    /// A new unit begins.
+    /// Called at the start of each unit.
     fn unit(&mut self, _index: usize) {}
 
-    /// One key with its value; `head` is the whole value unless it is a very large one, then
-    /// [`Sink::rest`] brings the rest. Says what is wrong with it, if anything is.
+    /// Receives a record, and returns its fault if it has one. For a very large value, `head` is
+    /// only the start, and [`Sink::rest`] receives the remainder.
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind>;
 
-    /// More of the value begun before.
+    /// Receives the next piece of the current value.
     fn rest(&mut self, _piece: &[u8]) {}
 
-    /// The record is complete; CRC-32C and bytes of the unit up to here.
+    /// Called after each record, with the unit's running CRC-32C and byte count.
     fn done(&mut self, _crc: u32, _bytes: u64) {}
 }
 
-/// Takes nothing: the walker's own tally is enough.
+/// Ignores the records, for callers that need only the walker's tally.
 #[derive(Debug, Default)]
 pub(crate) struct CountingSink;
 
@@ -43,7 +42,7 @@ impl Sink for CountingSink {
     }
 }
 
-/// What is wrong with the position of `key`, as bbolt's own check sees it.
+/// Checks the order and range of `key`, as bbolt's own check does.
 pub(crate) fn order_fault(
     index: u16,
     key: &[u8],
@@ -70,11 +69,11 @@ pub(crate) fn order_fault(
         })
 }
 
-/// What reading the elements of one leaf brought up beside the records.
+/// The faults and nested buckets in one leaf.
 #[derive(Default)]
 pub(crate) struct LeafFindings {
     pub(crate) faults: Vec<(u16, FaultKind, Vec<EtcdText>)>,
-    /// Element, name and value of each bucket; the value is cut at [`HEAD_BYTES`].
+    /// The element index, name and value of each bucket. Values are truncated to [`HEAD_BYTES`].
     pub(crate) buckets: Vec<(u16, Vec<u8>, Vec<u8>)>,
 }
 
@@ -85,7 +84,7 @@ impl LeafFindings {
         kind: FaultKind,
         says: impl FnOnce(&FaultKind) -> Vec<EtcdText>,
     ) {
-        // Of those that a report only counts nobody reads the words.
+        // Faults beyond the limit are only counted, so they need no messages.
         let says = if self.faults.len() < MAX_TOLD {
             says(&kind)
         } else {
@@ -95,7 +94,7 @@ impl LeafFindings {
     }
 }
 
-/// Hands the first `count` records of the leaf page `page` to `sink`.
+/// Passes the first `count` records of a leaf page to `sink`.
 pub(crate) fn leaf_records(
     (id, page): (u64, &[u8]),
     count: u16,
@@ -119,7 +118,7 @@ pub(crate) fn leaf_records(
             found.fault(index, out_of_bounds(index, element, page_bytes), says_of);
             continue;
         };
-        // No two records share bytes. If they could, a small page would stand for any amount.
+        // Reject overlapping records, with which a small page could cause unbounded work.
         let Some(left) = room.checked_sub(element.bytes()) else {
             let kind = out_of_bounds(index, element, page_bytes);
             found.fault(index, kind, |_| Vec::new());
@@ -162,7 +161,7 @@ pub(crate) fn leaf_records(
     found
 }
 
-/// The fault of an element that has no bytes of its own within its page.
+/// Returns the fault of an element that is outside its page or overlaps another.
 pub(crate) fn out_of_bounds(index: u16, element: LeafElement, page_bytes: u64) -> FaultKind {
     FaultKind::ElementOutOfBounds {
         index,
@@ -171,7 +170,7 @@ pub(crate) fn out_of_bounds(index: u16, element: LeafElement, page_bytes: u64) -
     }
 }
 
-/// What etcd says about an element that is wrong in itself.
+/// Predicts etcd's messages for an invalid element.
 pub(crate) fn says_of(kind: &FaultKind) -> Vec<EtcdText> {
     let undecodable = [
         "failed to unmarshal mvccpb.KeyValue",

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The walk over every page a bbolt file says it uses.
+//! Walks and checks every reachable page of a bbolt file.
 //!
-//! Buckets are cut into units (subtrees just above the leaves) which threads take in turn; every
-//! fault carries its place in the order etcd itself walks, so the report does not depend on
-//! which thread found it. Memory: one bit per page, one small record per unit, a capped list of
-//! faults.
+//! Buckets are split into subtrees, called units, that threads walk in parallel. Faults are sorted
+//! in the order of etcd's own walk, so the report does not depend on the threads. A walk needs one
+//! bit per page, a small record per unit and a capped list of faults.
 
 mod bitmap;
 mod branch;

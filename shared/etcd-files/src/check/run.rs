@@ -9,22 +9,21 @@ use super::unit::{Unit, UnitTally};
 use super::walker::{Mode, Walker};
 use crate::fault::FaultLog;
 
-/// Runs of units that each thread takes, so that all end at about the same time.
+/// Each thread takes about this many batches of units, so that all finish at a similar time.
 const RUNS_PER_THREAD: usize = 16;
 
-/// What the threads brought back.
+/// The combined results of all threads.
 pub(crate) struct Walked<K> {
     /// One per unit, in key order.
     pub(crate) tallies: Vec<UnitTally>,
     pub(crate) faults: FaultLog,
     pub(crate) lost: Vec<Lost>,
-    /// Names of buckets found where none belong.
+    /// The names of nested buckets, which etcd never creates.
     pub(crate) nested: Vec<Vec<u8>>,
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the `wanted` units (all without a filter) on `threads` threads, each with a sink of
-/// its own.
+/// Walks the `wanted` units in parallel. Each thread gets its own sink from `make`.
 pub(crate) fn run_units<K: Sink>(
     ground: &Ground<'_>,
     mode: Mode,
@@ -37,8 +36,7 @@ pub(crate) fn run_units<K: Sink>(
     if mode == Mode::Reread {
         ground.again.clear();
     }
-    // Neighbours stay together: what one thread reads ahead would be of no use to it, and read again
-    // by the other.
+    // Batch adjacent units, so that one thread's read-ahead is not read again by another.
     let run = (units.len() / (threads.max(1) * RUNS_PER_THREAD)).max(1);
     let next = AtomicUsize::new(0);
     let work = || {
@@ -60,7 +58,7 @@ pub(crate) fn run_units<K: Sink>(
         (walker, sink, tallies)
     };
     let results: Vec<_> = std::thread::scope(|scope| {
-        // Where the system gives no more threads, this one does it all.
+        // If no thread can be spawned, this one does all the work.
         let others: Vec<_> = (1..threads)
             .map_while(|_| Builder::new().spawn_scoped(scope, work).ok())
             .collect();

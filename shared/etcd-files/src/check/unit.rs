@@ -3,18 +3,18 @@
 use super::crc::append_crc;
 use crate::fault::Step;
 
-/// A subtree one thread walks at a time.
+/// A subtree that one thread walks.
 #[derive(Clone, Debug)]
 pub(crate) struct Unit {
     pub(crate) page: u64,
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
     pub(crate) path: Box<[Step]>,
-    /// How many of the leading steps lie in the bucket of buckets.
+    /// The number of leading steps of `path` that are in the root bucket.
     pub(crate) above: usize,
 }
 
-/// What a subtree holds.
+/// The totals of a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UnitTally {
     pub(crate) records: u64,
@@ -23,14 +23,14 @@ pub(crate) struct UnitTally {
     pub(crate) branch_pages: u64,
     pub(crate) leaf_pages: u64,
     pub(crate) overflow_pages: u64,
-    /// Deepest level below the unit's own page.
+    /// The depth of the deepest page below the unit's root.
     pub(crate) depth: u64,
     /// CRC-32C over each key followed by its value.
     pub(crate) crc: u32,
 }
 
 impl UnitTally {
-    /// Appends what comes after in key order.
+    /// Adds the totals of the next subtree in key order.
     pub(crate) fn append(&mut self, next: &Self) {
         let bytes = next.key_bytes + next.value_bytes;
         self.crc = append_crc(self.crc, next.crc, bytes);
@@ -43,7 +43,6 @@ impl UnitTally {
         self.depth = self.depth.max(next.depth);
     }
 
-    /// Pages of any kind.
     pub(crate) fn pages(&self) -> u64 {
         self.branch_pages + self.leaf_pages + self.overflow_pages
     }

@@ -17,17 +17,16 @@ use crate::layout::{
 };
 use crate::window::Window;
 
-/// Levels of a tree; a full one of this depth would not fit on any disk.
+/// A full tree of this depth would not fit on any disk.
 const MAX_DEPTH: usize = 48;
-/// Lost ranges kept; the faults themselves tell of all.
+/// Limits the recorded lost ranges. Their faults are still counted.
 const MAX_LOST: usize = 4096;
 
-/// What a walk is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Check everything, claim pages, collect faults.
+    /// Checks each page, marks it as visited and collects faults.
     Verify,
-    /// Read the records again that an earlier walk has checked.
+    /// Reads records that an earlier walk has checked.
     Reread,
 }
 
@@ -38,7 +37,7 @@ pub(crate) struct Walker<'g, 'a> {
     mode: Mode,
     pub(crate) faults: FaultLog,
     pub(crate) lost: Vec<Lost>,
-    /// Buckets found inside a bucket, with the way to them.
+    /// The name, value and path of each bucket within the walked bucket.
     pub(crate) nested: Vec<(Vec<u8>, Vec<u8>, Vec<Step>)>,
     bucket: String,
     bucket_order: u32,
@@ -47,13 +46,13 @@ pub(crate) struct Walker<'g, 'a> {
     cut: Option<Cut>,
 }
 
-/// Pages at this depth are put aside as units instead of being walked.
+/// Collects the pages at `depth` as units instead of walking them.
 pub(crate) struct Cut {
     pub(crate) depth: usize,
     pub(crate) units: Vec<Unit>,
 }
 
-/// The keys a parent gives to a page.
+/// The key range that a parent assigns to a page.
 #[derive(Clone, Copy)]
 struct Range<'k> {
     from: Option<&'k [u8]>,
@@ -77,7 +76,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Walks only the pages above `depth` and gives back those at it as units.
+    /// Walks the pages above `depth`, and returns those at `depth` as units.
     pub(crate) fn cut(
         &mut self,
         name: &str,
@@ -96,7 +95,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         )
     }
 
-    /// Walks one unit of the bucket `name`, the `order`th one.
+    /// Walks one unit of the bucket with this name and [`order`](super::BucketTree::order).
     pub(crate) fn walk(
         &mut self,
         name: &str,
@@ -159,7 +158,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Claims the page and tells what is wrong with its head.
+    /// Opens a page and reports the faults of its header.
     fn open(&mut self, id: u64, range: Range<'_>, path: &[Step]) -> Option<Opened> {
         if self.mode == Mode::Reread {
             return reopen(self.ground, &mut self.window, id);
@@ -219,7 +218,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         };
         let fits = self.fitting(id, opened, BranchElement::BYTES, range, path);
         if fits == 0 {
-            // Newer ones take it for an empty tree.
+            // Newer bbolt versions treat this as an empty tree.
             let says = vec![EtcdText::old("index out of range [0] with length 0")];
             self.tell(FaultKind::EmptyBranch, id, says, range, path, None);
             self.lose(id, range);
@@ -313,7 +312,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Remembers a bucket found at an element; `false` when there are too many.
+    /// Records a nested bucket. Returns false if there are too many.
     fn nest(
         &mut self,
         (name, value): (Vec<u8>, Vec<u8>),
@@ -336,7 +335,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         true
     }
 
-    /// Reads the page of an inline bucket, which stands in the bucket's value.
+    /// Walks an inline bucket, whose page is stored in the bucket's value.
     pub(crate) fn inline(
         &mut self,
         name: &str,
@@ -385,7 +384,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.tally
     }
 
-    /// A leaf whose value is too large to be held whole: read in pieces.
+    /// Walks a leaf in pieces, because it is too large to hold in memory.
     fn large_leaf(
         &mut self,
         id: u64,
@@ -491,7 +490,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// How many of the announced elements lie within the page.
+    /// Returns how many of the header's elements fit in the page, and reports any excess.
     fn fitting(
         &mut self,
         id: u64,
@@ -543,7 +542,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     fn lose(&mut self, page: u64, range: Range<'_>) {
-        // A page with many broken elements is lost once.
+        // Record a page only once, even if many of its elements are damaged.
         let is_told = self.lost.last().is_some_and(|lost| {
             let held = (lost.from.as_deref(), lost.to.as_deref());
             lost.page == page && lost.bucket == self.bucket && held == (range.from, range.to)

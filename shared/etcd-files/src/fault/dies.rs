@@ -5,19 +5,19 @@ use serde::Serialize;
 use super::kind::FaultKind;
 use crate::layout::{PageHeader, PageKind, type_text};
 
-/// Which bbolt an etcd was built with: they check different things while opening.
+/// A range of bbolt versions. They perform different checks when they open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum BboltAge {
     /// etcd 3.4.0 to 3.4.23 and 3.5.0 to 3.5.7.
     #[serde(rename = "bbolt 1.3.3 to 1.3.6")]
     Before137,
-    /// etcd 3.4.24 and 3.5.8 on, 3.6, 3.7.
+    /// etcd 3.4.24 and later, 3.5.8 and later, 3.6 and 3.7.
     #[serde(rename = "bbolt 1.3.7 and later")]
     From137,
 }
 
 impl BboltAge {
-    /// The etcd releases with such a bbolt (their go.mod).
+    /// Returns the etcd releases that use these versions, according to their go.mod.
     pub fn etcd_versions(self) -> &'static str {
         match self {
             Self::Before137 => "etcd 3.4.0-3.4.23, 3.5.0-3.5.7",
@@ -26,23 +26,21 @@ impl BboltAge {
     }
 }
 
-/// What etcd prints when it meets a fault.
+/// A message that etcd is predicted to print for a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct EtcdText {
-    /// Which etcd.
     pub age: BboltAge,
-    /// The text, as in its log or on its standard error.
+    /// The text in etcd's log or standard error.
     pub text: String,
-    /// Whether it depends on what lies about the fault: it may say something else, or start.
+    /// Whether etcd may instead print something else, or start, depending on the surrounding data.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_uncertain: bool,
 }
 
-/// The line of the Go runtime when a read below bbolt's memory map fails.
+/// The Go runtime's message for a failed read of bbolt's memory map.
 const FAULT: &str = "unexpected fault address";
-/// How a walk ends that takes another page for a branch, and so reads lengths as page numbers.
+/// The panics of a walk that mistakes a page for a branch, and reads lengths as page ids.
 const READ_AS_BRANCH: [&str; 2] = ["index out of range", FAULT];
-/// Bytes of a key shown.
 const MAX_KEY_SHOWN: usize = 64;
 /// bbolt's `maxMapSize` on 64-bit machines.
 const MAX_MAP_BYTES: u64 = 0xFFFF_FFFF_FFFF;
@@ -64,23 +62,24 @@ impl EtcdText {
         }
     }
 
-    /// The same text whatever the bbolt.
+    /// Predicts the same message for all bbolt versions.
     pub(crate) fn both(text: &str) -> Vec<Self> {
         vec![Self::old(text), Self::new(text)]
     }
 
-    /// Any of several texts, whatever the bbolt: garbage is read, and what comes first varies.
+    /// Predicts any of several messages for all bbolt versions, because reading garbage can fail in
+    /// several ways.
     pub(crate) fn any_of(texts: &[&str]) -> Vec<Self> {
         texts.iter().flat_map(|text| Self::both(text)).collect()
     }
 
-    /// Bytes that are not there are read through the memory map.
+    /// Predicts the crash on reading the memory map beyond the end of the file.
     pub(crate) fn beyond_file() -> Vec<Self> {
         Self::both(FAULT)
     }
 
-    /// Page `id` lies past the end of the file: bbolt takes its place in an array the size of
-    /// the largest map, so a number past even that ends in Go's own check.
+    /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
+    /// maximum map size, so a still larger offset fails Go's bounds check instead.
     pub(crate) fn far_page(id: u64, page_bytes: u64) -> Vec<Self> {
         let at = id.wrapping_mul(page_bytes);
         if at >= MAX_MAP_BYTES {
@@ -93,9 +92,9 @@ impl EtcdText {
     }
 }
 
-/// What the walk that etcd makes on opening (`db.freepages`) says about a page reached by
-/// reference `id` whose header is `header`. `claimed` tells whether a page number is held by
-/// another page of the tree; `stack` is the way of page numbers from the bucket's root to it.
+/// Predicts the messages of etcd's start-up walk (`db.freepages`) when it finds `header` at page
+/// `id`. `claimed` is whether another page uses the id in the header. `stack` lists the pages from
+/// the bucket's root to this one.
 pub(crate) fn of_header(
     id: u64,
     header: PageHeader,
@@ -104,7 +103,7 @@ pub(crate) fn of_header(
     stack: &[u64],
 ) -> Vec<EtcdText> {
     let mut texts = Vec::new();
-    // Old ones trust what the page says about itself.
+    // Old bbolt versions trust the id in the header.
     if header.id > high_water {
         texts.push(EtcdText::old(reached(
             &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
@@ -128,7 +127,7 @@ pub(crate) fn of_header(
     } else if header.kind() == PageKind::Unknown {
         texts.extend(READ_AS_BRANCH.map(EtcdText::old));
     }
-    // Newer ones compare it with where it stands before anything else.
+    // Newer versions first compare that id with the page's position.
     if header.id != id {
         texts.push(EtcdText::new(format!(
             "Page expected to be: {id}, but self identifies as {}",
@@ -153,7 +152,7 @@ pub(crate) fn of_header(
     texts
 }
 
-/// What both say about a page reached a second time.
+/// Predicts the messages for a page that is referenced twice.
 pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdText> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
@@ -162,7 +161,7 @@ pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdText> {
     ]
 }
 
-/// What both say about a reference to page 0, which is a head and no page of a tree.
+/// Predicts the messages for a reference to page 0, which is a meta page.
 pub(crate) fn child_on_meta_page() -> Vec<EtcdText> {
     let text = "freepages: failed to get all reachable pages (page 0: invalid type: meta";
     let mut texts = EtcdText::both(text);
@@ -192,8 +191,8 @@ fn as_go_int(id: u64) -> i64 {
     id.cast_signed()
 }
 
-/// What newer ones say when a key is not where it belongs (`verifyKeyOrder`); older ones do not
-/// look. `page` is the leaf, for a branch the child at the element.
+/// Predicts the message of `verifyKeyOrder`, which old bbolt versions lack. `page` is the leaf or,
+/// for a branch, the element's child.
 pub(crate) fn key_order(
     fault: &FaultKind,
     kind: PageKind,
@@ -205,7 +204,7 @@ pub(crate) fn key_order(
     } else {
         "leaf"
     };
-    // etcd's own keys have at most some dozen bytes; of a longer one the beginning tells enough.
+    // Only a damaged key is long enough to be truncated.
     let mut hex: String = key
         .iter()
         .take(MAX_KEY_SHOWN)

@@ -8,87 +8,73 @@ use crate::layout::{MetaFault, type_text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing, harmless.
+    /// Harmless, but worth knowing.
     Note,
-    /// Not damage, or damage that etcd gets over.
+    /// Suspicious, or damage from which etcd recovers.
     Warning,
     /// Data is lost or etcd cannot use the file.
     Damage,
 }
 
-/// One kind of damage with the numbers that tell it.
+/// A kind of database fault. `index` always identifies an element within its page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum FaultKind {
-    /// The file has no bytes; etcd would begin an empty database in it.
+    /// etcd would create an empty database in this file.
     EmptyFile,
-    /// A meta page is not valid.
     MetaInvalid {
         /// 0 or 1.
         meta: u8,
-        /// Why.
         why: MetaFault,
         /// Whether the other one is valid, so that the file opens.
         other_is_valid: bool,
     },
-    /// The file is shorter than the high-water mark says.
+    /// The file ends before the high-water mark.
     Truncated {
-        /// Bytes there are.
         file_bytes: u64,
-        /// Bytes there should be.
         expected_bytes: u64,
     },
-    /// The whole page is zero.
     ZeroedPage,
-    /// The page says it is another one.
+    /// The header holds the id of another page.
     WrongPageId {
-        /// What it says.
         found: u64,
     },
     /// The type is neither branch nor leaf.
     WrongPageType {
-        /// The type bits.
         flags: u16,
     },
     /// A reference at or past the high-water mark.
     AboveHighWater {
-        /// The mark.
         high_water: u64,
     },
     /// A reference past the end of the file.
     BeyondFile {
-        /// Pages the file has.
         file_pages: u64,
     },
     /// A reference to a meta page or the free list.
     ReservedPage,
-    /// The page is reached a second time: by two parents, or because it is its own ancestor.
+    /// The page has two parents, or is its own ancestor.
     MultipleReferences {
-        /// Whether the second way comes from below itself.
+        /// Whether the page is its own ancestor.
         cycle: bool,
     },
-    /// The pages it claims to continue in go past the high-water mark or the end of the file.
+    /// The overflow pages extend past the high-water mark or the end of the file.
     OverflowOutOfBounds {
-        /// Further pages claimed.
+        /// The number of overflow pages in the header.
         overflow: u32,
-        /// The mark.
         high_water: u64,
     },
-    /// More elements are announced than fit.
+    /// The header claims `count` elements, but the page has space for only `fits`.
     ElementsOutOfPage {
-        /// Elements announced.
         count: u16,
-        /// Elements that fit.
         fits: u16,
     },
-    /// A key or value does not lie within the page, reaches into others, or the key is longer than
-    /// bbolt takes.
+    /// A key or value is outside the page or overlaps another, or the key exceeds bbolt's limit.
     ElementOutOfBounds {
-        /// The element.
         index: u16,
-        /// Where it would end, in bytes from the start of the page.
+        /// The offset of the element's end within the page.
         end: u64,
-        /// Bytes of the page with its overflow.
+        /// The size of the page, including overflow.
         page_bytes: u64,
     },
     /// The elements do not follow each other without gaps, or data follows the last one.
@@ -100,87 +86,69 @@ pub enum FaultKind {
     },
     /// A key is smaller than the one before it.
     KeyOrder {
-        /// The element.
         index: u16,
     },
     /// A key is the same as the one before it.
     DuplicateKey {
-        /// The element.
         index: u16,
     },
-    /// A key lies outside what the parent says this page holds.
+    /// A key is outside the range that the parent assigns to this page.
     KeyOutOfRange {
-        /// The element.
         index: u16,
-        /// Whether it is too small for the page, else it is too large.
+        /// True if the key is below the range, and false if it is above.
         is_below: bool,
     },
     /// A branch page without children.
     EmptyBranch,
     /// The tree is deeper than any real one.
     TooDeep,
-    /// A bucket's value is too short to be one.
+    /// A bucket's value is shorter than a bucket header.
     BucketTooShort {
-        /// Bytes it has.
         bytes: u64,
     },
-    /// An inline bucket whose page is broken.
     InlineBucketBroken {
-        /// What is wrong.
         why: String,
     },
-    /// A key beside the buckets that is none.
+    /// The root bucket contains a plain key.
     NotABucket,
     /// A bucket inside a bucket, which etcd never makes.
     NestedBucket {
-        /// Its name as shown.
         name: String,
     },
     /// More buckets than any etcd has.
     TooManyBuckets,
-    /// The operating system could not read it.
     Unreadable {
-        /// What it said.
         error: String,
     },
-    /// The stored free list is broken.
     FreelistBroken {
-        /// What is wrong.
         why: String,
     },
-    /// A page in use stands in the stored free list.
+    /// A page in use is also in the stored free list.
     ReachableFreed,
-    /// A page stands twice in the stored free list.
+    /// A page appears twice in the stored free list.
     DoubleFreed,
-    /// Stands in no tree and not in the stored free list.
+    /// Some pages are neither in a tree nor in the stored free list.
     Leaked {
-        /// How many such pages.
         pages: u64,
     },
     /// A key of the bucket `key` is not a revision.
     NotARevision {
-        /// Bytes of the key.
         bytes: u64,
     },
     /// A value of the bucket `key` is not a key-value record.
     NotAKeyValue,
-    /// A record says it is of another revision than its key.
+    /// A record's revision, `found`, differs from the revision in its key.
     RecordRevision {
-        /// What the record says.
         found: i64,
-        /// What the key says.
         expected: i64,
     },
-    /// One of etcd's own numbers in the bucket `meta` has the wrong size.
+    /// A value in the bucket `meta` has the wrong size.
     BadMetaValue {
-        /// Its name.
         name: String,
-        /// Bytes it has.
         bytes: u64,
     },
-    /// A bucket without which the file is no etcd database.
+    /// A bucket that every etcd database has is missing.
     BucketMissing {
-        /// Its name.
         name: String,
     },
     /// The tree is well formed, but lacks records that no compaction has removed.
@@ -197,13 +165,11 @@ pub enum FaultKind {
     EndsBeforeCompaction {
         /// The newest record in the tree, or 1 if there is none.
         last_revision: i64,
-        /// The compact revision.
         compact_revision: i64,
     },
     /// The tree lacks the write of a log entry that the database counts as applied. If the fault
     /// has a page, that unlinked page holds the record.
     AppliedWriteMissing {
-        /// The log entry.
         entry: u64,
         /// The revision at which etcd would start.
         current_revision: i64,
@@ -212,22 +178,18 @@ pub enum FaultKind {
     },
     /// The tree holds the write of a log entry that the database does not count as applied.
     IndexBehindRecords {
-        /// The log entry.
         entry: u64,
         /// The last entry that the database counts as applied.
         consistent_index: u64,
     },
-    /// The sha256 at the end of the snapshot is that of other bytes.
+    /// The snapshot's SHA-256 trailer does not match its data.
     SnapshotHash {
-        /// What stands there.
         stored: String,
-        /// What the bytes give.
         computed: String,
     },
 }
 
 impl FaultKind {
-    /// How bad it is for the file as a whole.
     pub fn severity(&self) -> Severity {
         match self {
             Self::MetaInvalid {
@@ -250,7 +212,7 @@ impl FaultKind {
         )
     }
 
-    /// Its stable name, as in the JSON.
+    /// Returns the stable name that the JSON output uses.
     pub fn name(&self) -> &'static str {
         match self {
             Self::EmptyFile => "empty_file",
@@ -295,7 +257,7 @@ impl FaultKind {
         }
     }
 
-    /// One sentence without the place.
+    /// Describes the fault in one sentence, without its location.
     pub fn words(&self) -> String {
         match self {
             Self::EmptyFile => "the file is empty: etcd would start without any data".to_owned(),

@@ -7,57 +7,51 @@ use serde::Serialize;
 use super::dies::EtcdText;
 use super::kind::{FaultKind, Severity};
 
-/// Faults told in full; more are only counted.
+/// Faults beyond this number are counted but not listed.
 pub(crate) const MAX_TOLD: usize = 1000;
 
-/// One step on the way from the root of a bucket: page, and which child was taken there.
+/// One step of a path through the tree: a page, and the index of the element that was followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Step {
-    /// The branch page (the leaf page in the bucket of buckets).
     pub page: u64,
-    /// The element taken.
     pub element: u32,
 }
 
-/// Where a fault is.
+/// The location of a fault in the tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Place {
-    /// The bucket, when the way leads into one.
+    /// `None` for a fault outside any named bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
-    /// The way from the root page of the file.
+    /// The path from the file's root page.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub path: Vec<Step>,
-    /// The first key the parent puts here (inclusive), as shown.
+    /// The inclusive start of the page's key range, formatted for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_key: Option<String>,
-    /// The first key that no longer belongs here, as shown.
+    /// The exclusive end of the page's key range, formatted for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_key: Option<String>,
 }
 
-/// One fault: what, where, and what etcd dies with.
+/// A database fault, with its location and the messages that it causes in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Fault {
-    /// What is wrong.
     #[serde(flatten)]
     pub kind: FaultKind,
-    /// How bad.
     pub severity: Severity,
-    /// The kind in words.
+    /// A description of `kind`.
     pub words: String,
-    /// The page, when it is about one.
+    /// `None` if the fault is not in one page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<u64>,
-    /// Byte offset in the file.
     pub offset: u64,
-    /// Where in the tree.
     #[serde(flatten)]
     pub place: Place,
-    /// What etcd says when it meets this, by the age of its bbolt; empty when it does not notice.
+    /// etcd's predicted messages for each bbolt version. Empty if etcd does not notice the fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub etcd_says: Vec<EtcdText>,
-    /// Sorts faults in the order etcd walks.
+    /// The sort key that gives the order of etcd's walk.
     #[serde(skip)]
     pub(crate) order: Vec<u32>,
 }
@@ -111,12 +105,12 @@ impl FaultLog {
         }
     }
 
-    /// Whether what comes now is only counted.
+    /// Returns whether further faults are only counted.
     pub(crate) fn is_full(&self) -> bool {
         self.told.len() >= MAX_TOLD
     }
 
-    /// Counts a fault that is not told.
+    /// Counts a fault without listing it.
     pub(crate) fn count(&mut self, kind: &FaultKind) {
         *self.counts.entry(kind.name()).or_default() += 1;
         self.worst = self.worst.max(Some(kind.severity()));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What can be wrong with etcd's files, in words, and what etcd itself says about it.
+//! The faults of a database, and the messages that etcd prints for them.
 
 pub(crate) mod dies;
 mod kind;

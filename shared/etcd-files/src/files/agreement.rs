@@ -5,7 +5,7 @@ use crate::raftsnap::RaftSnapshot;
 use crate::report::DbReport;
 use crate::wal::WalReport;
 
-/// What the files of a data dir say about each other.
+/// The results of checking each of a member's files.
 pub(crate) struct Parts<'a> {
     pub(crate) database: Option<&'a DbReport>,
     pub(crate) wal: Option<&'a WalReport>,
@@ -13,7 +13,7 @@ pub(crate) struct Parts<'a> {
     pub(crate) start: Option<u64>,
     /// The snapshot files that etcd reads.
     pub(crate) snapshots: &'a [RaftSnapshot],
-    /// Indexes of the `.snap.db` files there are.
+    /// The indexes of the existing `.snap.db` files.
     pub(crate) snapshot_databases: &'a [u64],
 }
 
@@ -86,8 +86,8 @@ fn database_and_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault>
     })
 }
 
-/// etcd writes the file of a raft snapshot first and its record in the log behind it (`SaveSnap` in
-/// etcdserver/storage.go), so that a crash may leave a file the log does not know.
+/// Reports a raft snapshot that the log does not record. A crash can cause this, because etcd
+/// writes the file before the record (`SaveSnap` in etcdserver/storage.go).
 fn unknown_to_log(
     newest: &RaftSnapshot,
     snapshots: &[RaftSnapshot],

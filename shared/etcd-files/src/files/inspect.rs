@@ -18,25 +18,21 @@ use crate::source::{FileSource, Source as _};
 use crate::wal::{Chain, check_wal, segment_name};
 use crate::{Part, Progress};
 
-/// How to look at etcd's files.
 #[derive(Clone, Debug, Default)]
 pub struct InspectOptions {
-    /// For the database.
     pub check: CheckOptions,
-    /// Where the WAL is, when not in the data dir.
+    /// The WAL's directory, if it is outside the data directory.
     pub wal_dir: Option<PathBuf>,
 }
 
-/// Bytes [`inspect`] will report as progress, for a bar.
+/// Returns the size of the database at `path`, as the total for a progress bar.
 pub fn inspect_bytes(path: &Path) -> Option<u64> {
     let database = find_files(path, None).ok()?.database?;
     Some(std::fs::metadata(database).ok()?.len())
 }
 
-/// Looks at a `db` file, a snapshot, a WAL, a raft snapshot or a whole data dir.
-///
-/// # Errors
-/// When nothing of etcd is there, or it cannot be opened.
+/// Checks a `db` file, a snapshot, a WAL, a raft snapshot or a whole data directory. Fails if the
+/// path cannot be opened or holds no etcd data.
 pub fn inspect(
     path: &Path,
     options: &InspectOptions,
@@ -100,7 +96,7 @@ fn look_at_one(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
     } else {
         let mut chain = Chain::default();
         let segment = chain.read(&name, &file, true);
-        // One segment alone cannot tell about the entries of the others.
+        // Skip `Chain::finish`, whose checks need all segments.
         report.wal = Some(chain.into_report(vec![segment]));
     }
     Ok(())
@@ -204,7 +200,7 @@ fn look_at_all(
     Ok(())
 }
 
-/// What a file is that is no database. Rancher and k3s keep their snapshots packed.
+/// Explains why a file is not a database. Rancher and k3s compress their snapshots.
 fn what_else(file: &FileSource) -> &'static str {
     let mut head = [0; 4];
     if file.read_exact_at(0, &mut head).is_err() {
@@ -270,7 +266,7 @@ fn verdict(report: &FilesReport) -> Verdict {
     let database = report.database.as_ref().map(|database| database.verdict);
     let wal = report.wal.as_ref().map(|wal| wal.verdict);
     let newest = report.raft_snapshots.last();
-    // etcd puts a broken raft snapshot aside and takes the one before: only the newest counts.
+    // Only the newest raft snapshot can make the verdict worse than a warning.
     let snapshots = newest.and_then(|snapshot| snapshot.fault.as_ref());
     let snapshots = snapshots.map(|fault| Verdict::of_worst(Some(fault.severity)));
     let older = report
@@ -284,7 +280,7 @@ fn verdict(report: &FilesReport) -> Verdict {
         .into_iter()
         .flatten()
         .collect();
-    // Files that changed under the reader make what does not fit a matter of time.
+    // If the files changed during the check, any fault may be an effect of timing.
     if database == Some(Verdict::Unknown) || !report.changed.is_empty() {
         verdicts = vec![Verdict::Unknown];
     }

@@ -8,22 +8,22 @@ use crate::report::FilesKind;
 use crate::snapshot::has_trailer;
 use crate::wal::segment_name;
 
-/// The files a path leads to.
+/// The etcd files at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
     pub kind: FilesKind,
     pub database: Option<PathBuf>,
-    /// Where the database of a data dir should be.
+    /// The directory for the database and raft snapshots, which may not exist.
     pub snap_dir: Option<PathBuf>,
     pub wal_dir: Option<PathBuf>,
-    /// Whether it is the folder of a member, which has a WAL.
+    /// Whether the path is a member's directory, which must have a WAL.
     pub is_member: bool,
     /// A single segment or raft snapshot.
     pub single: Option<PathBuf>,
 }
 
-/// Finds out what `path` is: a data dir, its `member`, `member/snap`, a WAL directory, or one
-/// file. `wal_dir` names a WAL kept elsewhere (`--wal-dir` of etcd).
+/// Identifies `path` as a data directory, its `member` or `member/snap` directory, a WAL directory
+/// or a single file. `wal_dir` is etcd's `--wal-dir`.
 pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError> {
     let stat = fs::metadata(path).map_err(|error| DbError::io(path, error))?;
     let mut files = Files {
@@ -107,20 +107,19 @@ fn holds(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<bool, DbError> {
     Ok(names_in(dir)?.iter().any(|name| wanted(name)))
 }
 
-/// The index a snapshot's database is named by: `<16 hex digits>.snap.db`.
+/// Parses the index in `<16 hex digits>.snap.db`.
 pub fn snapshot_database_index(name: &str) -> Option<u64> {
     hex(name.strip_suffix(".snap.db")?)
 }
 
-/// Whether etcd would name a raft snapshot so: `<term>-<index>.snap`. People call snapshots of the
-/// database `.snap`, too.
+/// Matches `<term>-<index>.snap`. The extension is not enough, because backups often use it too.
 fn is_raft_snapshot(name: &str) -> bool {
     let numbers = name.strip_suffix(".snap");
     let numbers = numbers.and_then(|numbers| numbers.split_once('-'));
     numbers.is_some_and(|(term, index)| hex(term).and(hex(index)).is_some())
 }
 
-/// The number of 16 hex digits.
+/// Parses exactly 16 hex digits.
 fn hex(digits: &str) -> Option<u64> {
     let is_whole = digits.len() == 16;
     is_whole.then(|| u64::from_str_radix(digits, 16).ok())?

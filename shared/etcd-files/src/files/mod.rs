@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From a path to a report: which files are there, each one checked, and whether they fit.
+//! Finds the files at a path, checks each one, and checks that they agree with each other.
 
 mod agreement;
 mod inspect;

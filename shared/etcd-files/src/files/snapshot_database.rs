@@ -8,11 +8,11 @@ use crate::file::check_file;
 use crate::filefault::{FileFault, FileFaultKind};
 use crate::report::Verdict;
 
-/// Texts of a damaged database that are repeated.
+/// The number of etcd's predicted messages to keep.
 const MAX_TEXTS: usize = 6;
 
-/// Checks the database that came with the raft snapshot of entry `index`. etcd puts it in the place
-/// of its own when that is older (`etcdserver.recoverSnapshotBackend`).
+/// Checks the `.snap.db` of the raft snapshot at `index`. etcd replaces an older database with it
+/// (`etcdserver.recoverSnapshotBackend`).
 pub(super) fn check_snapshot_database(
     dir: &Path,
     index: u64,

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use super::layout::{Files, names_in};
 
-/// Size and time of the last change.
+/// A file's size and modification time.
 type Stamp = (u64, Option<SystemTime>);
 
-/// What the files of a member looked like at one moment, by name. A running member writes to its
-/// log and its folder of snapshots also while its database rests.
+/// Detects changes to a member's files during a check. It covers the log and the raft snapshots,
+/// which a running member writes even while its database is idle.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Stamps(BTreeMap<String, Stamp>);
 
@@ -18,9 +18,9 @@ impl Stamps {
     pub(super) fn of(files: &Files) -> Self {
         let mut stamps = Self::default();
         for dir in [&files.snap_dir, &files.wal_dir].into_iter().flatten() {
-            // What cannot be listed is told by the check itself.
+            // The check itself reports a directory that cannot be listed.
             for name in names_in(dir).unwrap_or_default() {
-                // etcd prepares further segments as `.tmp` beforehand.
+                // Ignore files that the check does not read, such as preallocated `.tmp` segments.
                 let is_read = name == "db" || name.ends_with(".snap.db");
                 if is_read || name.ends_with(".snap") || name.ends_with(".wal") {
                     stamps.add(dir, name);
@@ -36,7 +36,7 @@ impl Stamps {
         }
     }
 
-    /// The names of what came, went or changed since.
+    /// Returns the names of the files that were added, removed or changed.
     pub(super) fn changes_to(&self, now: &Self) -> Vec<String> {
         let names: std::collections::BTreeSet<_> = self.0.keys().chain(now.0.keys()).collect();
         names

@@ -112,7 +112,7 @@ fn read_tail<S: Source>(
     Some(tail)
 }
 
-/// Reads only the last subtree.
+/// Finds the tree's last write by reading only its last subtree.
 fn last_write(ground: &Ground<'_>, bucket: &BucketTree, content: &KeyContent) -> Option<LastWrite> {
     if content.last_revision < Some(content.compact_revision) {
         return Some(LastWrite::Compacted);

@@ -82,7 +82,7 @@ impl Tail {
         }
     }
 
-    /// Nothing, if the log ends before the consistent index.
+    /// Returns the collected entries, or none if the log ends before the consistent index.
     pub(super) fn applied(&self) -> &[(u64, Request)] {
         match self.last_index < self.consistent_index {
             true => &[],

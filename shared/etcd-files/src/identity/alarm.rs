@@ -6,10 +6,9 @@ use serde::{Deserialize, Serialize};
 /// An alarm recorded in the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// The member it is about, in hex as etcd prints it.
+    /// The affected member.
     #[serde(with = "crate::report::hex_id")]
     pub member_id: u64,
-    /// Which.
     pub alarm: AlarmKind,
 }
 
@@ -17,9 +16,9 @@ pub struct Alarm {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
-    /// The quota is used up: no writes.
+    /// The quota is exhausted, so writes are rejected.
     NoSpace,
-    /// The members' data differ: no writes.
+    /// The members' data differs, so writes are rejected.
     Corrupt,
     /// A kind this program does not know.
     Other,

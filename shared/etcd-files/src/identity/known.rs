@@ -6,60 +6,49 @@ use super::alarm::Alarm;
 use super::small::SmallBucket;
 use crate::mvcc::{Compaction, Revision};
 
-/// Who the file belongs to and where it stands, as far as it is recorded in it.
+/// The membership, versions and raft position that a database records.
 ///
-/// etcd 3.4 records its members too, but neither term nor confState. The cluster id stands in the
-/// WAL only.
+/// etcd 3.4 records neither the term nor the raft configuration. Only the WAL has the cluster id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The members known to the file.
     pub members: Vec<Member>,
-    /// Ids of members removed for good, in hex.
+    /// The hex ids of permanently removed members.
     pub removed_members: Vec<String>,
-    /// The version the cluster runs at.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_version: Option<String>,
-    /// The version of the schema (3.6 on).
+    /// The schema version, from etcd 3.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_version: Option<String>,
     /// The last raft entry applied to the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consistent_index: Option<u64>,
-    /// The term of that entry (3.5 on).
+    /// The term of that entry, from etcd 3.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// Who votes (3.5 on).
+    /// The voters and learners, from etcd 3.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conf_state: Option<ConfState>,
-    /// Alarms that were on.
     pub alarms: Vec<Alarm>,
-    /// Whether users have to log in.
     pub auth_is_enabled: bool,
-    /// Leases.
+    /// The number of leases.
     pub leases: u64,
 }
 
-/// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id in hex, as etcd prints it.
+    /// The id in hex, as etcd prints it.
     pub id: String,
-    /// Its name, empty before its first start.
+    /// Empty until the member first starts.
     pub name: String,
-    /// Where its peers reach it.
     pub peer_urls: Vec<String>,
-    /// Where clients reach it.
     pub client_urls: Vec<String>,
-    /// Whether it has no vote.
     pub is_learner: bool,
 }
 
 /// Raft's configuration (`raftpb.ConfState`), ids in hex.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfState {
-    /// Members with a vote.
     pub voters: Vec<String>,
-    /// Members without.
     pub learners: Vec<String>,
 }
 
@@ -89,7 +78,7 @@ pub(crate) fn show_id(id: u64) -> String {
     format!("{id:x}")
 }
 
-/// Reads what the small buckets tell; `bucket` gives the records of one by name.
+/// Decodes the metadata buckets. `bucket` returns a bucket's records by name.
 pub(crate) fn read_identity<'a>(
     bucket: impl Fn(&str) -> Option<&'a SmallBucket>,
     leases: u64,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the small buckets tell: members, versions, raft's position, alarms.
+//! Reads the members, versions, raft position and alarms from etcd's small metadata buckets.
 
 mod alarm;
 mod known;

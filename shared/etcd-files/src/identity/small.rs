@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use crate::check::Sink;
 use crate::fault::FaultKind;
 
-/// Records kept of a small bucket; etcd's have some dozens.
+/// Far above the few dozen records in a real metadata bucket.
 const MAX_RECORDS: usize = 1000;
-/// Bytes kept of them.
 const MAX_BYTES: usize = 1024 * 1024;
 
 /// The records of one of etcd's small buckets.
 pub(crate) type SmallBucket = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Keeps the records of a small bucket, in bounded memory, and can check them.
+/// Collects a small bucket's records in bounded memory, and checks the value sizes in `meta`.
 #[derive(Debug, Default)]
 pub(crate) struct SmallSink {
     pub(crate) records: SmallBucket,
@@ -22,7 +21,6 @@ pub(crate) struct SmallSink {
 }
 
 impl SmallSink {
-    /// A sink for the bucket `name`.
     pub(crate) fn new(name: &str) -> Self {
         Self {
             is_meta: name == "meta",

@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The little-endian number at `at`, `None` past the end.
+/// Reads a little-endian number, or returns `None` if it is out of bounds.
 pub(crate) fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
     let field = bytes.get(at..at.checked_add(2)?)?;
     Some(u16::from_le_bytes(field.try_into().ok()?))
 }
 
-/// The little-endian number at `at`, `None` past the end.
 pub(crate) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     let field = bytes.get(at..at.checked_add(4)?)?;
     Some(u32::from_le_bytes(field.try_into().ok()?))
 }
 
-/// The little-endian number at `at`, `None` past the end.
 pub(crate) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     let field = bytes.get(at..at.checked_add(8)?)?;
     Some(u64::from_le_bytes(field.try_into().ok()?))

@@ -10,24 +10,19 @@ const BUCKET_FLAG: u32 = 1;
 /// One child of a branch page: `u32 pos, u32 ksize, u64 pgid`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BranchElement {
-    /// Where the key begins, in bytes from the start of the page.
+    /// The key's offset within the page.
     pub key_at: u64,
-    /// Bytes of the key.
     pub key_bytes: u32,
-    /// The child page.
     pub child: u64,
 }
 
 /// One key of a leaf page: `u32 flags, u32 pos, u32 ksize, u32 vsize`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeafElement {
-    /// Whether the value is a bucket.
     pub is_bucket: bool,
-    /// Where the key begins, in bytes from the start of the page; the value follows it.
+    /// The key's offset within the page. The value follows the key.
     pub key_at: u64,
-    /// Bytes of the key.
     pub key_bytes: u32,
-    /// Bytes of the value.
     pub value_bytes: u32,
 }
 
@@ -41,7 +36,6 @@ pub struct BucketHeader {
 }
 
 impl BranchElement {
-    /// Bytes of one element.
     pub const BYTES: usize = 16;
 
     /// Reads element `index` of the branch page at the start of `page`.
@@ -54,14 +48,13 @@ impl BranchElement {
         })
     }
 
-    /// The key, `None` when it does not lie within the page.
+    /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
         slice(page, self.key_at, self.key_bytes)
     }
 }
 
 impl LeafElement {
-    /// Bytes of one element.
     pub const BYTES: usize = 16;
 
     /// Reads element `index` of the leaf page at the start of `page`.
@@ -76,27 +69,27 @@ impl LeafElement {
         })
     }
 
-    /// Bytes of key and value.
+    /// Returns the combined size of the key and the value.
     pub fn bytes(self) -> u64 {
         u64::from(self.key_bytes) + u64::from(self.value_bytes)
     }
 
-    /// Where the value begins, in bytes from the start of the page.
+    /// Returns the value's offset within the page.
     pub fn value_at(self) -> u64 {
         self.key_at + u64::from(self.key_bytes)
     }
 
-    /// Where the value ends, in bytes from the start of the page.
+    /// Returns the offset of the value's end within the page.
     pub fn end(self) -> u64 {
         self.value_at() + u64::from(self.value_bytes)
     }
 
-    /// The key, `None` when it does not lie within the page.
+    /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
         slice(page, self.key_at, self.key_bytes)
     }
 
-    /// Key and value, which lie one behind the other; `None` when they do not lie within the page.
+    /// Returns the key followed by the value, or `None` if they are outside the page.
     pub fn record(self, page: &[u8]) -> Option<&[u8]> {
         let (from, to) = (usize::try_from(self.key_at), usize::try_from(self.end()));
         page.get(from.ok()?..to.ok()?)
@@ -104,7 +97,7 @@ impl LeafElement {
 }
 
 impl BucketHeader {
-    /// Bytes before an inline page.
+    /// The size of the header, which an inline page follows.
     pub const BYTES: usize = 16;
 
     /// Reads the header at the start of a bucket's value.

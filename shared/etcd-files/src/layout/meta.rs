@@ -9,59 +9,44 @@ use super::bytes::{u32_at, u64_at};
 use super::element::BucketHeader;
 use super::page::PAGE_HEADER_BYTES;
 
-/// What stands for "the free list is not stored": etcd always writes this on Linux.
+/// Means that the free list is not stored, which is always so for etcd on Linux.
 pub const NO_FREELIST: u64 = u64::MAX;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
 const CHECKED_BYTES: usize = 56;
 
-/// One of the two heads of the file (pages 0 and 1); each commit writes the one
-/// `txid % 2` points to, so the other still tells the state before it.
+/// The content of meta page 0 or 1. A commit writes page `txid % 2`, so the other page describes
+/// the previous state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Meta {
-    /// Bytes of a page.
     pub page_size: u32,
-    /// The bucket of all buckets.
+    /// The root bucket, which lists the top-level buckets.
     pub root: BucketHeader,
     /// The page of the free list, [`NO_FREELIST`] when it is not stored.
     pub freelist: u64,
     /// The high-water mark: no page at or past this number is in use.
     pub high_water: u64,
-    /// The transaction that wrote this head.
+    /// The transaction that wrote this page.
     pub txid: u64,
 }
 
-/// Why a meta page is not valid; the display is bbolt's own error text.
+/// Why a meta page is invalid. It displays as bbolt's own error message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MetaFault {
     /// The magic number is not bbolt's.
     #[error("invalid database")]
-    Magic {
-        /// What stands there.
-        found: u32,
-    },
+    Magic { found: u32 },
     /// A format version other than 2.
     #[error("version mismatch")]
-    Version {
-        /// What stands there.
-        found: u32,
-    },
-    /// The FNV-1a checksum over the fields does not fit.
+    Version { found: u32 },
+    /// The FNV-1a checksum of the fields does not match.
     #[error("checksum error")]
-    Checksum {
-        /// What stands there.
-        stored: u64,
-        /// What the bytes give.
-        computed: u64,
-    },
-    /// The checksum fits but the page size is not a power of two from 512 to 65536.
+    Checksum { stored: u64, computed: u64 },
+    /// The checksum matches, but the page size is not a power of two from 512 to 65536.
     #[error("invalid database")]
-    PageSize {
-        /// What stands there.
-        found: u32,
-    },
+    PageSize { found: u32 },
     /// The file ends before or within this page.
     #[error("file size too small")]
     Missing,
@@ -118,8 +103,8 @@ impl Meta {
     }
 }
 
-/// The page size by the first valid meta page: page 0, else page 1 at each possible offset.
-/// `read` gives up to 80 bytes at an offset.
+/// Returns the page size from meta page 0, or else searches for page 1 at each possible offset.
+/// `read` returns up to 80 bytes at an offset.
 pub fn detect_page_size(mut read: impl FnMut(u64) -> Option<Vec<u8>>) -> Option<u32> {
     if let Some(Ok(meta)) = read(0).map(|bytes| Meta::parse(&bytes)) {
         return Some(meta.page_size);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! bbolt's bytes as data: pages, meta pages, elements. No I/O; no byte can make it panic.
+//! Parses bbolt's pages, meta pages and elements, without I/O. No input causes a panic.
 
 mod bytes;
 mod element;

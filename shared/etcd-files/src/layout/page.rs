@@ -2,7 +2,6 @@
 
 use super::bytes::{u16_at, u32_at, u64_at};
 
-/// Bytes of the header every page begins with.
 pub const PAGE_HEADER_BYTES: usize = 16;
 
 const BRANCH: u16 = 0x01;
@@ -13,13 +12,12 @@ const FREELIST: u16 = 0x10;
 /// The header of a page: `u64 id, u16 flags, u16 count, u32 overflow`, little endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageHeader {
-    /// What the page says its own number is; equal to its position in a sound file.
+    /// The page's id, which equals its position in a sound file.
     pub id: u64,
-    /// The type bits as they are.
     pub flags: u16,
-    /// How many elements follow.
+    /// The number of elements.
     pub count: u16,
-    /// How many further pages belong to this one.
+    /// The number of following pages that continue this one.
     pub overflow: u32,
 }
 
@@ -30,16 +28,13 @@ pub enum PageKind {
     Branch,
     /// Keys and values.
     Leaf,
-    /// One of the two heads of the file.
     Meta,
-    /// The list of free pages.
     Freelist,
     /// No such type, or several at once.
     Unknown,
 }
 
 impl PageHeader {
-    /// Reads the header at the start of `bytes`.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         Some(Self {
             id: u64_at(bytes, 0)?,
@@ -49,7 +44,6 @@ impl PageHeader {
         })
     }
 
-    /// The bytes of a header.
     pub fn encode(id: u64, kind: PageKind, count: u16, overflow: u32) -> Vec<u8> {
         let flags = match kind {
             PageKind::Branch => BRANCH,
@@ -68,7 +62,6 @@ impl PageHeader {
         .concat()
     }
 
-    /// The type of the page.
     pub fn kind(self) -> PageKind {
         match self.flags {
             BRANCH => PageKind::Branch,
@@ -79,7 +72,7 @@ impl PageHeader {
         }
     }
 
-    /// Whether bbolt before 1.3.7 would walk on through this page (it tests single bits only).
+    /// Returns whether bbolt before 1.3.7, which tests single bits, would walk this page.
     pub fn has_tree_bit(self) -> bool {
         self.flags & (BRANCH | LEAF) != 0
     }

@@ -16,23 +16,23 @@ use crate::check::{
 use crate::fault::{FaultKind, FaultLog};
 use crate::{Part, Progress};
 
-/// Marks that all threads together keep (8 bytes each); units beyond are read a second time.
+/// Limits the [`Span::marks`] of all threads, at 8 bytes each. Units without marks are read twice.
 const MAX_MARKS: usize = 1_000_000;
-/// Prefixes named in a report.
+/// The number of prefixes that a report lists.
 const TOP_PREFIXES: usize = 15;
 
-/// What the bucket `key` holds, as far as it can be read.
+/// Statistics of the readable part of the bucket `key`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KeyContent {
-    /// The revision that the keys are counted at: the newest, or the one that a hash was wanted at.
+    /// The revision at which keys are counted: that of the requested hash, or else the newest.
     pub keys_revision: i64,
-    /// Keys that exist there (`count` of a range over everything).
+    /// The number of keys that exist at `keys_revision`.
     pub live_keys: u64,
-    /// Keys with any record up to there, deleted ones included.
+    /// The number of keys with a record up to `keys_revision`, including deleted keys.
     pub distinct_keys: u64,
-    /// Records, one per change kept.
+    /// The number of records, each of which is one change.
     pub revisions: u64,
-    /// Records of deletions.
+    /// The number of records that are deletions.
     pub deletions: u64,
     /// The newest revision a server starting on this file would have.
     pub current_revision: i64,
@@ -40,22 +40,22 @@ pub struct KeyContent {
     pub compact_revision: i64,
     /// Whether a compaction was begun and not finished; the server resumes it.
     pub compaction_unfinished: bool,
-    /// The oldest record.
+    /// The revision of the oldest record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_revision: Option<i64>,
-    /// The newest record.
+    /// The revision of the newest record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_revision: Option<i64>,
-    /// What takes most bytes.
+    /// The prefixes with the most bytes.
     pub largest_by_bytes: Vec<PrefixUse>,
-    /// What has most revisions.
+    /// The prefixes with the most revisions.
     pub largest_by_revisions: Vec<PrefixUse>,
     /// The first and the last revision after the compact revision that lack a record.
     #[serde(skip)]
     pub(crate) missing_revisions: Option<RangeInclusive<i64>>,
 }
 
-/// Compaction as recorded in the bucket `meta`; 0 when it is not.
+/// The compact revisions in the bucket `meta`. A missing one is 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Compaction {
     pub(crate) finished: i64,
@@ -63,13 +63,14 @@ pub(crate) struct Compaction {
 }
 
 impl Compaction {
-    /// A running server counts from the scheduled one on; a restarted one resumes it.
+    /// Returns the effective compact revision. A scheduled compaction already applies on a running
+    /// server, and a restarted server resumes it.
     pub(crate) fn revision(self) -> i64 {
         self.finished.max(self.scheduled)
     }
 }
 
-/// Everything one look at the bucket `key` brings.
+/// The result of scanning the bucket `key`.
 pub(crate) struct KeyScan {
     pub(crate) content: KeyContent,
     pub(crate) hash: HashOutcome,
@@ -79,7 +80,7 @@ pub(crate) struct KeyScan {
     pub(crate) nested: Vec<Vec<u8>>,
 }
 
-/// Walks the bucket `key`, checks it and sums it up, on `threads` threads.
+/// Checks, counts and hashes the bucket `key` in parallel.
 pub(crate) fn scan_keys(
     ground: &Ground<'_>,
     bucket: &BucketTree,
@@ -88,9 +89,9 @@ pub(crate) fn scan_keys(
     threads: usize,
 ) -> KeyScan {
     let compact = compaction.revision();
-    // What the hash takes for compacted.
+    // The hash treats revisions up to this one as compacted.
     let passed = wish.compacted_at.unwrap_or(0).max(compact);
-    // History that is gone cannot be counted.
+    // Keys cannot be counted at a compacted revision.
     let at = wish.at.filter(|&at| at >= passed);
     let limits = Limits {
         up_to: at.unwrap_or(i64::MAX),
@@ -117,7 +118,7 @@ pub(crate) fn scan_keys(
     } else {
         HashOutcome::Computed(scan.hash(passed, wanted))
     };
-    // No range returns a key without a name.
+    // A revision bump writes an empty key, which no range request returns.
     let nameless = u64::from(scan.is_raised);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
@@ -184,7 +185,7 @@ struct Scan<'s, 'a> {
 }
 
 impl<'s, 'a> Scan<'s, 'a> {
-    /// The verifying pass, and further ones when there are too many keys to count at once.
+    /// Runs the verifying pass, and further passes if there are too many keys to count at once.
     fn begin(
         ground: &'s Ground<'a>,
         bucket: &'s BucketTree,
@@ -195,7 +196,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let (units, above) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
-            // One thread walks in etcd's own order.
+            // With one thread, use a single unit so that the order matches etcd's walk.
             let depth = if threads > 1 {
                 bucket.cut_depth(ground)
             } else {
@@ -286,8 +287,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         scan
     }
 
-    /// The hash: units nothing is left out of keep the CRC of the first pass, the others are
-    /// read again.
+    /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let keeps_any = self.count.live > 0;
         let known: Vec<Option<(u32, u64)>> = (0..self.tallies.len())
@@ -339,7 +339,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         }
     }
 
-    /// CRC and bytes a unit adds to the hash, when the first pass saw enough to tell.
+    /// Returns a unit's CRC and byte count for the hash, if the first pass determines them.
     fn known_part(
         &self,
         unit: usize,
@@ -368,13 +368,13 @@ impl<'s, 'a> Scan<'s, 'a> {
     }
 }
 
-/// CRC and bytes of a unit that ends with `end`, without the records whose bit is set; `marks`
-/// are CRC and bytes after each of the first records.
+/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `marks` has
+/// the running values after each leading record, and `end` has the final values.
 fn without(marks: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
     let mut kept = (0, 0);
     let mut take = |from: (u32, u64), to: (u32, u64)| {
         let bytes = to.1.saturating_sub(from.1);
-        // What lies between two points of a checksum, joined to what was kept before.
+        // Derive the CRC of the bytes between two marks, and append it.
         let crc = append_crc(from.0, to.0, bytes);
         kept = (append_crc(kept.0, crc, bytes), kept.1 + bytes);
     };
@@ -400,10 +400,9 @@ struct Span {
     from: i64,
     to: i64,
     has_deletions: bool,
-    /// CRC and bytes of the unit after each record that the compaction has passed; empty when
-    /// there was no room for them.
+    /// The running CRC and byte count after each compacted record, as far as memory allows.
     marks: Vec<(u32, u32)>,
-    /// Whether a record the compaction has passed is missing from the marks.
+    /// Whether `marks` lacks a compacted record.
     is_incomplete: bool,
     /// Its records after the file's compact revision.
     sequence: Option<Sequence>,
@@ -454,18 +453,18 @@ impl Sink for LatestSink<'_> {
     }
 }
 
-/// Checks the records and sums them up.
+/// Checks the records and collects their statistics.
 struct KeySink<'a> {
     latest: LatestSink<'a>,
     prefixes: PrefixTally,
     deletions: u64,
-    /// Whether the revision was raised when the file was restored.
+    /// Whether the file was restored with `--bump-revision`.
     is_raised: bool,
     first: Option<Revision>,
     last: Option<Revision>,
     spans: Vec<Span>,
     limits: Limits,
-    /// Whether the record at hand is one the compaction has passed.
+    /// Whether the hash treats the current record as compacted.
     is_passed: bool,
     marks: usize,
     max_marks: usize,
@@ -536,16 +535,16 @@ impl<'a> KeySink<'a> {
             return Some(FaultKind::NotAKeyValue);
         };
         self.latest.note(revision, kv.key);
-        // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) puts an empty record at the
-        // revision it raises to (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). To a
-        // member it is a key without a name, so it stays, and counts for the hash.
+        // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
+        // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
+        // it as a key with an empty name, so it survives compaction and is hashed.
         if is_bump {
             self.is_raised |= revision.main <= self.latest.up_to;
             return None;
         }
         self.prefixes.add(kv.key, key.len() as u64 + value_bytes, 1);
         let found = kv.mod_revision;
-        // A deletion's record holds the key alone.
+        // A deletion's record holds only the key.
         (!revision.is_tombstone && found != revision.main).then_some(FaultKind::RecordRevision {
             found,
             expected: revision.main,

@@ -8,49 +8,46 @@ use crate::check::Sink;
 use crate::fault::FaultKind;
 use std::sync::{Mutex, PoisonError};
 
-/// The hash over the bucket `key` that a member answers to `endpoint hashkv`.
+/// The hash of the bucket `key`, as `etcdctl endpoint hashkv` reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct HashKv {
     /// CRC-32C as etcd computes it.
     pub hash: u32,
-    /// Up to which revision.
+    /// The last revision that is included.
     pub revision: i64,
-    /// The compact revision it was computed under (the file's own or [`HashWish::compacted_at`]);
-    /// only hashes under the same one compare.
+    /// The file's compact revision, or [`HashWish::compacted_at`]. Hashes are comparable only if
+    /// this is equal.
     pub compact_revision: i64,
 }
 
-/// Which hash is wanted.
+/// Selects the revisions to hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashWish {
-    /// Up to this revision instead of the newest.
+    /// The last revision to include. The default is the newest.
     pub at: Option<i64>,
-    /// As after a compaction at this revision, which a member that answers may have done and this
-    /// file not: only hashes under the same compact revision compare. Below the file's own it
-    /// changes nothing.
+    /// Hashes the file as if it were compacted at this revision, for comparison with a member that
+    /// has compacted further. It has no effect below the file's own compact revision.
     pub compacted_at: Option<i64>,
 }
 
-/// What came of the wish for a hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum HashOutcome {
-    /// The hash.
     Computed(HashKv),
-    /// The file is compacted past the revision asked for, or does not reach it.
+    /// The requested revision is compacted, or newer than the file.
     NotComparable {
-        /// The revision asked for.
+        /// The requested revision.
         revision: i64,
-        /// The compact revision of the file, or the one it was to be computed under.
+        /// The file's compact revision, or the requested one.
         compact_revision: i64,
         /// The newest revision of the file.
         current_revision: i64,
     },
-    /// The file is damaged, so any hash would be of something else.
+    /// The file is damaged, so a hash would be meaningless.
     NotComputed,
 }
 
-/// Records that a later one of the same key supersedes: one bit per record, by unit.
+/// A bitmap for each unit that marks the records whose key has a later record.
 pub(crate) struct Superseded {
     units: Vec<Mutex<Vec<u64>>>,
 }
@@ -83,16 +80,17 @@ impl Superseded {
     }
 }
 
-/// Hashes the records a server would hash (`mvcc/hash.go` `WriteKeyValue`, the same in
-/// substance since `HashByRev` of 3.3): up to the revision asked for; of those the compaction
-/// has passed only the ones a compaction at that revision would keep, unless nothing would be
-/// kept at all; never a deletion at the compact revision itself.
+/// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
+///
+/// It includes records up to `revision`. At or below the compact revision, it includes only those
+/// that a compaction at `revision` would keep, unless that would keep none. It always excludes a
+/// deletion at the compact revision itself.
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a Superseded,
     pub(crate) compact_revision: i64,
     pub(crate) revision: i64,
     pub(crate) keeps_any: bool,
-    /// Per unit: CRC and bytes.
+    /// The index, CRC and byte count of each unit.
     pub(crate) hashes: Vec<(usize, u32, u64)>,
     bits: Vec<u64>,
     record: u32,

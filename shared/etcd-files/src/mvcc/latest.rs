@@ -4,23 +4,22 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Parts of the table, each behind its own lock.
+/// Each shard has its own lock.
 const SHARDS: usize = 256;
-/// Bytes all parts may take; past that, parts are put off to a further pass.
+/// The memory limit of all shards together.
 const MAX_BYTES: usize = 72 * 1024 * 1024;
 const ENTRY_BYTES: usize = 16;
 const MAX_SLOTS: usize = MAX_BYTES / ENTRY_BYTES;
 const EMPTY: u64 = u64::MAX;
 
-/// For each key the place of its newest record; keys are held as 64-bit keyed hashes, so two
-/// of ten million keys are taken for one with a chance below 1 in 100 000.
+/// Maps each key to the position of its newest record. Keys are stored as 64-bit keyed hashes, so
+/// the chance of a collision among ten million keys is below 1 in 100,000.
 ///
-/// Bounded: when a part outgrows its share, whole parts are dropped and done in a later pass
-/// over the file.
+/// At the memory limit, whole shards are dropped and deferred to another pass over the file.
 pub(crate) struct Latest {
     hasher: RandomState,
     shards: Vec<Mutex<Shard>>,
-    /// Parts `from..to` belong to this pass.
+    /// This pass covers the shards `from..to`.
     from: usize,
     to: AtomicUsize,
     slots: AtomicUsize,
@@ -39,12 +38,12 @@ struct Slot {
     place: u64,
 }
 
-/// Where a record stands: unit and position in it, with what must be known about it.
+/// A record's unit, its index within the unit, and whether it is a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RecordPlace(u64);
 
 impl RecordPlace {
-    /// Positions grow with the revision: unit first, then the record in it.
+    /// Packs the fields so that positions sort in revision order.
     pub(crate) fn new(unit: usize, record: u32, is_tombstone: bool) -> Self {
         let unit = (unit as u64) & 0x7fff_ffff;
         Self(unit << 33 | u64::from(record) << 1 | u64::from(is_tombstone))
@@ -86,7 +85,7 @@ impl Latest {
         }
     }
 
-    /// Empties the table for the parts not done yet; `None` when all are.
+    /// Returns an empty table for the deferred shards, or `None` if there are none.
     pub(crate) fn next_pass(self) -> Option<Self> {
         let from = self.to.load(Ordering::Relaxed);
         (from < SHARDS).then(|| Self {
@@ -99,7 +98,7 @@ impl Latest {
         })
     }
 
-    /// Puts `place` as the record of `key`; gives back the older of two.
+    /// Adds a record of `key`. If the key already has one, returns the older of the two.
     pub(crate) fn put(&self, key: &[u8], place: RecordPlace) -> Option<RecordPlace> {
         let hash = self.hasher.hash_one(key);
         let shard = usize::try_from(hash >> 56).unwrap_or(0);
@@ -107,7 +106,7 @@ impl Latest {
             return None;
         }
         let mut part = self.lock(shard)?;
-        // It may have been put off while this thread waited.
+        // The shard may have been deferred while this thread waited for the lock.
         if shard >= self.to.load(Ordering::Relaxed) {
             return None;
         }
@@ -121,7 +120,7 @@ impl Latest {
         older
     }
 
-    /// Counts the keys of the parts done in this pass.
+    /// Counts the keys in this pass's shards.
     pub(crate) fn count(&self) -> KeyCount {
         let to = self.to.load(Ordering::Relaxed);
         let mut count = KeyCount::default();
@@ -137,10 +136,10 @@ impl Latest {
         count
     }
 
-    /// Gives up the last quarter of the parts of this pass.
+    /// Defers the last quarter of this pass's shards.
     fn put_off(&self) {
         let to = self.to.load(Ordering::Relaxed);
-        // One part always stays, or no pass would get on.
+        // Keep at least one shard, so that every pass makes progress.
         let keep = (to - (to - self.from) / 4).max(self.from + 1);
         if keep >= to {
             return;
@@ -170,7 +169,7 @@ impl Latest {
 }
 
 impl Shard {
-    /// Puts the newer of two places; gives back the older.
+    /// Keeps the newer of two positions, and returns the older.
     fn put(&mut self, hash: u64, place: RecordPlace) -> Option<RecordPlace> {
         if (self.used + 1) * 8 > self.slots.len() * 7 {
             self.grow();
@@ -196,7 +195,7 @@ impl Shard {
         if slots == 0 {
             return 0;
         }
-        // The upper bits chose the part; the lower 32 spread within it.
+        // The upper bits selected the shard, so use the lower 32 for the slot.
         let start = ((hash & 0xffff_ffff) * slots) >> 32;
         let mut at = usize::try_from(start).unwrap_or(0);
         loop {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the bucket `key` holds: revisions, keys, Kubernetes resources, and the hash over them.
+//! Decodes, counts and hashes the revisions in the bucket `key`.
 
 mod content;
 mod hash;

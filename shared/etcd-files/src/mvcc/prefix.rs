@@ -4,39 +4,37 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-/// Prefixes told apart; a real cluster has some hundred, the rest is counted together.
+/// Further prefixes are counted together. A real cluster has a few hundred.
 const MAX_PREFIXES: usize = 2048;
-/// Bytes of a prefix at most.
 const MAX_PREFIX_BYTES: usize = 128;
 const REST: &[u8] = b"(others)";
 
-/// What the keys below one prefix take.
+/// The space used by the keys with one prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PrefixUse {
-    /// The prefix, for Kubernetes one resource: `/registry/pods/`.
+    /// For Kubernetes, the prefix of one resource, such as `/registry/pods/`.
     pub prefix: String,
-    /// The resource, when the prefix is one of Kubernetes.
+    /// The Kubernetes resource, if the prefix belongs to one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resource: Option<String>,
-    /// Bytes of keys and values of all revisions.
+    /// The size of the keys and values of all revisions.
     pub bytes: u64,
-    /// Revisions kept.
+    /// The number of stored revisions.
     pub revisions: u64,
 }
 
-/// A Kubernetes object a key stands for.
+/// The Kubernetes object that a key stores.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Resource {
-    /// Plural with its group, as `kubectl get` takes it.
+    /// The plural name and group, as `kubectl get` accepts them.
     pub resource: String,
-    /// The namespace, when it has one.
+    /// `None` for a cluster-scoped object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// The name.
     pub name: String,
 }
 
-/// Adds up what prefixes take, in bounded memory.
+/// Sums the usage of each prefix in bounded memory.
 #[derive(Debug, Default)]
 pub(crate) struct PrefixTally {
     uses: HashMap<Box<[u8]>, (u64, u64)>,
@@ -86,8 +84,8 @@ impl PrefixTally {
     }
 }
 
-/// The part of a key that names what it belongs to: two segments, three where the second is an
-/// API group (`/registry/example.com/widgets/`), for keys without `/` nothing.
+/// Returns a key's first two segments, or three if the second is an API group, as in
+/// `/registry/example.com/widgets/`. A key without `/` has an empty prefix.
 fn prefix_of(key: &[u8]) -> &[u8] {
     let mut slashes = key
         .iter()
@@ -111,7 +109,7 @@ fn prefix_of(key: &[u8]) -> &[u8] {
     key.get(..=end.min(MAX_PREFIX_BYTES)).unwrap_or(key)
 }
 
-/// Names Kubernetes stores under another word than `kubectl get` takes.
+/// Converts a resource's storage name to the name that `kubectl get` accepts.
 fn kubectl_name(stored: &str) -> &str {
     match stored {
         "minions" => "nodes",
@@ -134,7 +132,7 @@ fn resource_name(prefix: &[u8]) -> Option<String> {
     }
 }
 
-/// The Kubernetes object behind a key of the form `/registry/[group/]resource/[namespace/]name`.
+/// Parses a key of the form `/registry/[group/]resource/[namespace/]name`.
 pub fn resource_of(key: &[u8]) -> Option<Resource> {
     let text = std::str::from_utf8(key).ok()?;
     if text.chars().any(char::is_control) {

@@ -1,26 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The head of a `mvccpb.KeyValue`, borrowed from the page.
+/// A `mvccpb.KeyValue` that is borrowed from a page. A large value may be incomplete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyValue<'a> {
-    /// The key of the user.
+    /// The client's key.
     pub key: &'a [u8],
-    /// The revision that made the key.
     pub create_revision: i64,
-    /// The revision of this change.
     pub mod_revision: i64,
-    /// Changes since the key was made.
+    /// The number of changes since the key was created.
     pub version: i64,
     /// The part of the value that was read.
     pub value: &'a [u8],
-    /// Bytes of the value.
+    /// The size of the whole value.
     pub value_bytes: u64,
     /// The lease, 0 for none.
     pub lease: i64,
 }
 
 impl<'a> KeyValue<'a> {
-    /// Decodes a record of `total_bytes` of which `head` is the beginning (all of it unless the
-    /// value is very large). `None` when it is not such a record.
+    /// Decodes a record of `total_bytes` from `head`, which may omit the end of a very large value.
+    /// Returns `None` if the record is invalid.
     pub fn parse(head: &'a [u8], total_bytes: u64) -> Option<Self> {
         let mut kv = Self::default();
         let mut at = 0usize;
@@ -54,7 +52,7 @@ impl<'a> KeyValue<'a> {
                     let Some(field_bytes) =
                         usize::try_from(end).ok().and_then(|end| head.get(at..end))
                     else {
-                        // The rest of a very large value is not here.
+                        // `head` omits the rest of a very large value.
                         return (!whole).then_some(kv);
                     };
                     if field == 1 {

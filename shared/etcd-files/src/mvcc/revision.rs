@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-/// A revision as the bucket `key` is keyed by: main revision, `_`, sub revision, and a mark on
-/// deletions.
+/// A key of the bucket `key`: the main revision, `_`, the sub revision and, for a deletion, `t`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
     /// The transaction.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a look at etcd's files brings, as data with a stable JSON.
+//! The results of checks. Their JSON form is stable.
 
 mod database;
 pub(crate) mod hex_id;

@@ -4,22 +4,20 @@ use serde::Serialize;
 
 use crate::fault::Severity;
 
-/// The judgement on a file or a data dir, from good to bad.
+/// The overall result for a file or data directory, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// Nothing is wrong with it.
     Sound,
-    /// It can be used, but something wants a look.
+    /// The files are usable, but need attention.
     Warning,
-    /// It changed while it was read, or part of it could not be read: nothing can be said.
+    /// The files changed during the check, or could not be read completely.
     Unknown,
-    /// It is damaged.
     Damaged,
 }
 
 impl Verdict {
-    /// The verdict the worst of some faults leads to.
+    /// Returns the verdict for the highest severity among the faults.
     pub(crate) fn of_worst(worst: Option<Severity>) -> Self {
         match worst {
             Some(Severity::Damage) => Self::Damaged,
@@ -28,7 +26,6 @@ impl Verdict {
         }
     }
 
-    /// One word.
     pub fn word(self) -> &'static str {
         match self {
             Self::Sound => "sound",

@@ -4,17 +4,15 @@ use std::collections::HashMap;
 
 use crate::mvcc::Revision;
 
-/// Keys told apart; more are not looked for.
+/// The search stops when it reaches any of these limits.
 const MAX_KEYS: usize = 50_000;
-/// Bytes of them.
 const MAX_KEY_BYTES: usize = 16 * 1024 * 1024;
-/// Revisions told apart.
 const MAX_RECORDS: usize = 500_000;
 
 /// Main and sub revision.
 pub(super) type Place = (i64, i64);
 
-/// Records that were found, each once, and the keys they are of.
+/// The distinct records that a search found, and their keys.
 #[derive(Default)]
 pub(super) struct Found {
     records: HashMap<Place, Record>,
@@ -22,17 +20,14 @@ pub(super) struct Found {
     key_bytes: usize,
 }
 
-/// A record that was found.
 #[derive(Clone, Copy)]
 pub(super) struct Record {
-    /// The number of its key.
+    /// The number that [`Found`] assigned to the record's key.
     pub(super) key: usize,
-    /// Whether it deletes the key.
     pub(super) is_deletion: bool,
 }
 
 impl Found {
-    /// Whether nothing more is taken.
     pub(super) fn is_full(&self) -> bool {
         self.keys.len() >= MAX_KEYS
             || self.key_bytes >= MAX_KEY_BYTES
@@ -74,7 +69,7 @@ impl Found {
         &self.records
     }
 
-    /// The keys in their order, with their numbers.
+    /// Returns the sorted keys with their numbers.
     pub(super) fn keys(&self) -> Vec<(&[u8], usize)> {
         let mut keys: Vec<_> = self
             .keys

@@ -10,12 +10,12 @@ use crate::mvcc::{Resource, resource_of};
 use crate::report::{LostData, LostResource};
 use crate::state::Walk;
 
-/// Examples given of each resource.
+/// The number of objects listed for each resource.
 const MAX_EXAMPLES: usize = 20;
-/// Keys that are not of Kubernetes given by name.
+/// The number of non-Kubernetes keys listed.
 const MAX_OTHER_KEYS: usize = 50;
 
-/// Says what a walk that met damage could not reach.
+/// Identifies the data that a walk could not reach.
 pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
     let mut ranges: Vec<&Lost> = walk
@@ -49,7 +49,7 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut readable = Readable::default();
     if let Some(bucket) = walk.key.as_ref().filter(|_| !found.records().is_empty()) {
         readable = read_again(&walk.ground, bucket, &found, threads);
-        // A broken page may still give some of its records: those are not lost.
+        // Records that are still readable from a damaged page are not lost.
         for place in &readable.records {
             found.forget(*place);
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a damage costs: the records of the ranges that cannot be reached, by the copies of them
-//! that are left, less all that can be read on the sound way.
+//! Identifies lost data. It searches damaged and unlinked pages for records in the unreachable key
+//! ranges, and then excludes those that the tree still provides.
 
 mod found;
 mod leaves;

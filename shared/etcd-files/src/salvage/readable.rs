@@ -8,12 +8,12 @@ use crate::fault::FaultKind;
 use crate::mvcc::{KeyValue, Revision};
 use crate::{Part, Progress};
 
-/// What the sound part of the bucket says about records that were found elsewhere.
+/// What the reachable tree holds of the records and keys that a search found.
 #[derive(Default)]
 pub(super) struct Readable {
-    /// Those that can be read there as well.
+    /// The found records that are also reachable.
     pub(super) records: HashSet<Place>,
-    /// The newest revision that can be read, by the number of its key.
+    /// The newest reachable revision of each key, by the key's number.
     pub(super) newest: HashMap<usize, Place>,
 }
 
@@ -50,7 +50,7 @@ impl Sink for ReadableSink<'_> {
     }
 }
 
-/// Reads the bucket `key` again, as far as it can be read.
+/// Compares the found records with the reachable part of the bucket `key`.
 pub(super) fn read_again(
     ground: &Ground<'_>,
     bucket: &BucketTree,

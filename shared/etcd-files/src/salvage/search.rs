@@ -25,7 +25,7 @@ pub(super) fn search(ground: &Ground<'_>, ranges: &[&Lost]) -> Found {
     found
 }
 
-/// Whether `key` is a revision that belongs into one of the ranges.
+/// Returns whether `key` is a revision within one of the ranges.
 fn is_lost(key: &[u8], ranges: &[&Lost]) -> bool {
     if Revision::parse(key).is_none() {
         return false;

@@ -8,19 +8,19 @@ use crate::window::Window;
 
 /// Records begin at multiples of this (`wal/encoder.go` pads them).
 const ALIGNMENT: u64 = 8;
-/// etcd writes no longer record.
+/// The largest record that etcd writes.
 const MAX_BYTES: u64 = 10 * 1024 * 1024;
-/// Bytes read of what only looks like the beginning of a record; chance makes none of them.
+/// Limits the bytes read for false record headers, which do not occur by chance.
 const MAX_TRIED_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Where the first whole record within `from..to` begins. Only what etcd's encoder would write
-/// counts, so that no payload is taken for one.
+/// Returns the offset of the first complete record in `from..to`. It accepts only etcd's exact
+/// encoding, so that a payload is not mistaken for a record.
 pub(super) fn record_within(window: &mut Window<'_>, from: u64, to: u64) -> Option<u64> {
     let to = to.min(window.source().len());
     let mut at = from.next_multiple_of(ALIGNMENT);
     let mut left = MAX_TRIED_BYTES;
     while at.checked_add(2 * LENGTH_BYTES)? <= to {
-        // An unreadable sector ends the search: it is told when the record itself is read.
+        // An unreadable sector ends the search. Reading the record itself reports it.
         let head: [u8; 16] = window.read(at, 16).ok()?.try_into().ok()?;
         if let Some(bytes) = begins_record(head, to - at) {
             left = left.checked_sub(bytes)?;
@@ -35,8 +35,8 @@ pub(super) fn record_within(window: &mut Window<'_>, from: u64, to: u64) -> Opti
     None
 }
 
-/// The length of the record that may begin with these bytes: a length with the padding that belongs
-/// to it, then the fields `type` and `crc`, which etcd writes always and first.
+/// Returns the record's length if `head` looks like its start: a length with matching padding, and
+/// then the `type` and `crc` fields, which etcd always writes first.
 fn begins_record(head: [u8; 16], left: u64) -> Option<u64> {
     let (length, body) = head.split_at(8);
     let field = length.try_into().map_or(0, u64::from_le_bytes);
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::source::Source;
 
-    /// Counts what is read of it.
+    /// A source that counts its reads.
     struct Counting {
         bytes: Vec<u8>,
         calls: AtomicU64,
@@ -86,7 +86,7 @@ mod tests {
         }
     }
 
-    /// Calls and bytes that a search through all of it takes.
+    /// Returns the number of reads, and the bytes read, in a search of `bytes`.
     fn cost(bytes: Vec<u8>) -> (u64, u64) {
         let source = Counting {
             bytes,
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_file_full_of_beginnings_is_not_read_for_each() {
-        // Each claims 8 MiB and is none: zeros follow its checksum.
+        // Each header claims 8 MiB, but starts no valid record.
         let mut begin = (8u64 << 20).to_le_bytes().to_vec();
         begin.extend([0x08, 1, 0x10, 0xff, 0xff, 0xff, 0xff, 0xff]);
         let (_, read) = cost(begin.repeat(1 << 20));

@@ -11,20 +11,20 @@ use crate::filefault::{FileFault, FileFaultKind};
 use crate::source::Source;
 use crate::window::Window;
 
-/// Snapshots of the log kept, at least; a member that takes one every hundred entries has more.
+/// The number of recent snapshot records that are always kept. Older ones may be dropped.
 const MAX_SNAPSHOTS: usize = 4096;
-/// Gaps kept to be judged at the end.
+/// The number of entry gaps that are kept for [`Chain::finish`].
 const MAX_GAPS: usize = 64;
-/// Bytes etcd reserves for a segment.
+/// The size that etcd preallocates for a segment.
 const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
-/// etcd 3.4 takes no longer record; later ones take any that fits the file.
+/// The record size limit of etcd 3.4. Later releases accept any record that fits the file.
 const USUAL_RECORD_BYTES: u64 = 10 * 1024 * 1024;
-/// Bytes looked at behind the end of the log for anything but zeros.
+/// How far after the end of the log to look for non-zero bytes.
 const BEHIND_BYTES: u64 = 4096;
-/// Bytes looked at there for whole records; etcd writes no more at once than a few requests.
+/// How far after the end to look for complete records. etcd writes only a few requests at once.
 const RECORDS_BEHIND_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Reads segments one after the other, as etcd's decoder does.
+/// Checks consecutive segments and their running checksum, as etcd's decoder does.
 #[derive(Debug, Default)]
 pub(crate) struct Chain {
     crc: u32,
@@ -35,7 +35,7 @@ pub(crate) struct Chain {
     pub(crate) last: Option<EntryPosition>,
     pub(crate) snapshots: Vec<EntryPosition>,
     pub(crate) faults: Vec<FileFault>,
-    /// Jumps in the entries, with file and offset.
+    /// The indexes before and after each gap in the entries, with its file and offset.
     gaps: Vec<(u64, u64, String, u64)>,
     /// The last segment, if it has grown to the size at which etcd starts the next one.
     full_last_segment: Option<String>,
@@ -75,14 +75,14 @@ impl Chain {
                     self.torn(name, &mut window, offset);
                     break;
                 }
-                // A write that never came to its end, or the file was cut there.
+                // The last write was incomplete, or the file was truncated.
                 Frame::TooLong { bytes, .. } if is_last && bytes <= USUAL_RECORD_BYTES => {
                     self.torn(name, &mut window, offset);
                     break;
                 }
                 Frame::TooLong { bytes, left } => {
                     let kind = FileFaultKind::RecordTooLong { bytes, left };
-                    // 3.4 gives up; later ones take it for a torn record.
+                    // etcd 3.4 fails. Later releases treat it as a torn record.
                     let says = ["max entry size limit exceeded", "unexpected EOF"];
                     self.stop(kind, name, offset, &says);
                 }
@@ -117,7 +117,7 @@ impl Chain {
         }
     }
 
-    /// Judges what only the end of the log can tell.
+    /// Runs the checks that need the whole log.
     pub(crate) fn finish(&mut self) {
         if let Some(name) = self.full_last_segment.take() {
             self.faults
@@ -130,7 +130,7 @@ impl Chain {
             .max()
             .unwrap_or(0);
         for (after, found, name, offset) in std::mem::take(&mut self.gaps) {
-            // A snapshot from the leader rightly jumps over what it brings.
+            // A gap is normal if a snapshot from the leader covers it.
             if found > newest.saturating_add(1) {
                 let fault = FileFault::new(FileFaultKind::EntryGap { after, found });
                 let says = [
@@ -154,7 +154,7 @@ impl Chain {
         }
     }
 
-    /// Takes one record; `false` when reading must end here.
+    /// Checks one record. Returns false if reading must stop.
     fn take(
         &mut self,
         record: &Record,
@@ -205,7 +205,7 @@ impl Chain {
             }),
             RecordKind::Snapshot => SnapshotRecord::decode(record.data()).is_ok_and(|snapshot| {
                 let SnapshotRecord { index, term } = snapshot;
-                // The newest count.
+                // Only the newest snapshots matter.
                 if self.snapshots.len() >= 2 * MAX_SNAPSHOTS {
                     self.snapshots.drain(..MAX_SNAPSHOTS);
                 }
@@ -241,7 +241,7 @@ impl Chain {
             return false;
         };
         if let Some(last) = self.last {
-            // A lower index takes back what was not committed.
+            // A lower index is not a gap. It overwrites uncommitted entries.
             if index > last.index.saturating_add(1) && self.gaps.len() < MAX_GAPS {
                 self.gaps.push((last.index, index, name.to_owned(), offset));
             }
@@ -280,9 +280,8 @@ impl Chain {
         }
     }
 
-    /// A write that never came to its end, unless whole records lie within the bytes it claims: then
-    /// only its length is wrong. Whole records behind those bytes may be of the same write, but also
-    /// of later ones.
+    /// Reports an incomplete write, or a wrong length if the claimed bytes contain complete
+    /// records. Complete records after those bytes may belong to the same write or to later ones.
     fn torn(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
@@ -301,12 +300,12 @@ impl Chain {
         self.faults.push(FileFault::new(kind).of(name).at(offset));
     }
 
-    /// The member starts with the next segment: what was read before it holds no entry that it needs.
+    /// Records that the member starts from the next segment, and needs no earlier entries.
     pub(crate) fn begin(&mut self) {
         for fault in &mut self.faults {
             fault.set_before_start();
         }
-        // The decoder is a new one there (`wal.ReadAll`).
+        // etcd uses a new decoder from here (`wal.ReadAll`).
         self.crc = 0;
         if std::mem::take(&mut self.is_broken) {
             self.first = None;

@@ -13,11 +13,8 @@ use crate::report::Verdict;
 use crate::source::{FileSource, Source};
 
 /// Checks all segments in `dir`. `start` is the index of the raft snapshot that the member starts
-/// from, 0 without one: the segments before the one that holds it have no entry it needs
-/// (`wal.openAtIndex`). `None` when nothing is known of snapshots.
-///
-/// # Errors
-/// When the directory cannot be listed.
+/// from, 0 if it has none, or `None` if that is unknown. The member needs no entries from the
+/// segments before that index (`wal.openAtIndex`).
 pub fn check_wal(
     dir: &Path,
     start: Option<u64>,
@@ -84,7 +81,7 @@ fn check_segments<S: Source>(
                 "do not increase continuously",
                 "crc mismatch",
             ]));
-            // What follows does not continue the chain; a second message would say no more.
+            // The checksums after a gap cannot match, so do not report them too.
             chain.is_broken = true;
         }
         expected = segment.sequence.checked_add(1);
@@ -115,7 +112,6 @@ fn check_segments<S: Source>(
 }
 
 impl Chain {
-    /// The report of what has been read.
     pub(crate) fn into_report(self, segments: Vec<SegmentReport>) -> WalReport {
         let verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
         WalReport {

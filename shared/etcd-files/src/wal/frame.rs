@@ -11,28 +11,32 @@ use crate::window::Window;
 pub(crate) const LENGTH_BYTES: u64 = 8;
 /// Records longer than this are not read; etcd 3.4 allows 10 MiB, and a request is 1.5 MiB.
 const MAX_RECORD_BYTES: u64 = 64 * 1024 * 1024;
-/// A write tears at the boundaries of sectors.
+/// A torn write ends at a sector boundary.
 const SECTOR_BYTES: u64 = 512;
 
-/// What stands at an offset of a segment.
+/// The result of decoding a segment at an offset.
 #[derive(Debug)]
 pub enum Frame {
-    /// A record, and where the next one begins.
+    /// A record, and the offset of the next one.
     Record(Record, u64),
-    /// The end: of the file, or of what has been written of it.
+    /// The end of the file or of its written part.
     End,
-    /// A length that cannot be.
-    TooLong { bytes: u64, left: u64 },
+    /// The length exceeds the rest of the file or the size limit.
+    TooLong {
+        bytes: u64,
+        left: u64,
+    },
     /// The file ends within the record.
     Short,
-    /// Bytes that are no record. `is_torn` when a whole sector of them is zero.
-    Garbage { is_torn: bool },
-    /// The operating system could not read.
+    /// An invalid record. It is torn if one of its sectors is all zeros.
+    Garbage {
+        is_torn: bool,
+    },
     Unreadable(io::Error),
 }
 
-/// Reads the frame at `offset`: a little-endian length whose top byte tells the padding, then
-/// the record, padded to 8 bytes (`wal/encoder.go`).
+/// Reads the frame at `offset`. A frame is a little-endian length whose top byte encodes the
+/// padding, followed by the record, padded to 8 bytes (`wal/encoder.go`).
 pub fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
     let file_bytes = window.source().len();
     let left = file_bytes.saturating_sub(offset);

@@ -12,43 +12,29 @@ use super::segment::segments_in;
 use crate::source::{FileSource, Source};
 use crate::window::Window;
 
-/// Whose log a WAL is: every segment begins with it.
+/// The ids that every WAL segment records at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalIdentity {
-    /// The member's id.
     #[serde(with = "crate::report::hex_id")]
     pub member_id: u64,
-    /// The cluster's id.
     #[serde(with = "crate::report::hex_id")]
     pub cluster_id: u64,
 }
 
-/// Why a WAL does not tell whose it is.
 #[derive(Debug, Error)]
 pub enum WalIdentityError {
-    /// No segment in the directory.
     #[error("no WAL segment in \"{}\"", dir.display())]
-    NoSegment {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// The operating system refused.
+    NoSegment { dir: PathBuf },
     #[error("cannot read \"{}\"", path.display())]
     Io {
-        /// The file or directory.
         path: PathBuf,
-        /// What it said.
         source: std::io::Error,
     },
-    /// The bytes do not begin as a segment does.
     #[error("the data is not a WAL segment")]
     NotASegment,
 }
 
-/// Reads member id and cluster id from the newest segment in `dir`.
-///
-/// # Errors
-/// When there is no readable segment.
+/// Reads the member and cluster ids from the newest segment in `dir`.
 pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
     let io = |path: &Path| {
         let path = path.to_owned();
@@ -64,10 +50,7 @@ pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
     identity_in(&file).ok_or(WalIdentityError::NotASegment)
 }
 
-/// Reads member id and cluster id from the first bytes of a segment (a few hundred are enough).
-///
-/// # Errors
-/// When they are not those of a segment.
+/// Reads the member and cluster ids from a segment. Its first few hundred bytes are enough.
 pub fn wal_identity_of(segment: &[u8]) -> Result<WalIdentity, WalIdentityError> {
     identity_in(&segment).ok_or(WalIdentityError::NotASegment)
 }

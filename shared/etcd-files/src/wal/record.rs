@@ -31,7 +31,7 @@ impl Record {
     }
 }
 
-/// The head of a `raftpb.Entry`.
+/// A `raftpb.Entry` without its type and data.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Entry {
     #[prost(uint64, tag = "2")]

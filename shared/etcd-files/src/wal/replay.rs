@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What it takes to replay a whole log, including the entries that its member had stored but did
-//! not yet know to be committed.
+//! Prepares the replay of a whole log, including the entries that its member had stored but did not
+//! yet know to be committed.
 
 use prost::Message as _;
 use serde::{Deserialize, Serialize};

@@ -7,35 +7,31 @@ use crate::fault::Severity;
 use crate::filefault::FileFault;
 use crate::report::Verdict;
 
-/// Everything about a WAL.
+/// The result of checking a WAL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WalReport {
-    /// The judgement on the log alone.
     pub verdict: Verdict,
-    /// Whose log it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<WalIdentity>,
-    /// The segments in their order.
+    /// The segments, oldest first.
     pub segments: Vec<SegmentReport>,
-    /// The first entry held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_entry: Option<EntryPosition>,
-    /// The last entry held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_entry: Option<EntryPosition>,
-    /// What raft has promised.
+    /// The latest term, vote and commit index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hard_state: Option<HardState>,
-    /// The newest snapshot the log knows.
+    /// The newest snapshot record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_snapshot: Option<EntryPosition>,
     /// The segment that the member starts from, when there are older ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub starts_in: Option<String>,
-    /// All snapshots the log knows.
+    /// The snapshot records.
     #[serde(skip)]
     pub(crate) snapshots: Vec<EntryPosition>,
-    /// What is wrong; capped.
+    /// The faults, up to a limit.
     pub faults: Vec<FileFault>,
 }
 
@@ -49,7 +45,7 @@ impl WalReport {
             .filter(move |index| *index <= commit)
     }
 
-    /// Whether something is damaged that the member needs, and not only segments before it.
+    /// Returns whether a segment that the member still needs is damaged.
     pub fn is_damaged_from_start(&self) -> bool {
         let mut damages = self
             .faults
@@ -59,36 +55,28 @@ impl WalReport {
     }
 }
 
-/// One segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SegmentReport {
-    /// The file name.
     pub name: String,
-    /// Bytes of the file.
     pub bytes: u64,
-    /// Bytes up to the end of the last sound record.
+    /// The offset of the end of the last valid record.
     pub used_bytes: u64,
-    /// Records read.
     pub records: u64,
 }
 
-/// An entry of the raft log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryPosition {
-    /// Its index.
     pub index: u64,
-    /// Its term.
     pub term: u64,
 }
 
 /// Raft's hard state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct HardState {
-    /// The term.
     pub term: u64,
-    /// Whom this member voted for in it, in hex.
+    /// The member that this one voted for in `term`.
     #[serde(with = "crate::report::hex_id")]
     pub vote: u64,
-    /// The last committed entry it knew of.
+    /// The index of the last entry known to be committed.
     pub commit: u64,
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the entries of a log ask for. The log does not record what took effect.
+//! Decodes the requests in a log's entries. The log does not record whether they took effect.
 
 use prost::Message;
 

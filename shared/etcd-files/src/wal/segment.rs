@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-/// A segment by its name: `seq-index.wal`, both as 16 hex digits.
+/// A segment's file name, `SEQUENCE-INDEX.wal`, in which both numbers have 16 hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Segment {
     pub(crate) sequence: u64,
@@ -11,7 +11,7 @@ pub(crate) struct Segment {
     pub(crate) name: String,
 }
 
-/// Takes a segment's name apart: sequence number and first raft index.
+/// Parses a segment's name into its sequence number and first raft index.
 pub fn segment_name(name: &str) -> Option<(u64, u64)> {
     let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
     let hex = |digits: &str| {
@@ -22,7 +22,7 @@ pub fn segment_name(name: &str) -> Option<(u64, u64)> {
     Some((hex(sequence)?, hex(index)?))
 }
 
-/// The segments of a directory in their order.
+/// Lists the segments in a directory, oldest first.
 pub(crate) fn segments_in(dir: &Path) -> io::Result<Vec<Segment>> {
     let mut segments = Vec::new();
     for entry in std::fs::read_dir(dir)? {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Small real files, as they are and broken in thousands of ways.
+//! Checks small real files, both intact and with thousands of mutations.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -52,7 +52,7 @@ fn no_broken_variant_panics_or_runs_away() {
             let _ = wal_identity_of(&bytes);
             if seed % 4 == 0 {
                 fs::write(&copy, &bytes).unwrap();
-                // An error is an answer too; a panic is none.
+                // An error is acceptable, but a panic is not.
                 let _ = inspect(&copy, &InspectOptions::default(), &|_| ());
             }
         }

@@ -9,7 +9,7 @@ use etcd_files::{CheckOptions, Source, Verdict, check_source};
 
 use crate::writer::{database_of, key_value, revision};
 
-/// Counts the bytes that are read of it.
+/// A source that counts the bytes read.
 struct Counted {
     bytes: Vec<u8>,
     read: AtomicU64,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The folder of a member as a whole: what is missing, cut, old or changing.
+//! Checks whole data directories with missing, truncated, outdated or changing files.
 
 use std::fs;
 use std::path::Path;
@@ -60,7 +60,7 @@ fn a_member_without_its_log_is_not_sound_unless_the_log_is_elsewhere() {
 fn a_wrong_length_in_the_middle_of_the_log_is_no_torn_end() {
     let mut member = Member::new(3);
     let (path, starts) = member.segment(0, (1, 20), None);
-    // As the length of a record that was begun last: longer than the rest of the file.
+    // Make the length exceed the rest of the file, as a torn record's does.
     edit(&path, |bytes| bytes[starts[10] + 2] ^= 1);
     let report = look(&member);
     assert_eq!(report.verdict, Verdict::Damaged);
@@ -134,7 +134,7 @@ fn a_raft_snapshot_that_a_crash_kept_from_the_log_is_passed_over() {
     member.raft_snapshot(18);
     let report = look(&member);
     assert_eq!(faults(&report), found("snapshot_not_in_wal", "warning"));
-    // Without the one that the log knows there is nothing to start from.
+    // Without the recorded snapshot, the member has nothing to start from.
     fs::remove_file(whole).unwrap();
     fs::remove_file(member.snap("0000000000000002-000000000000000f.snap")).unwrap();
     let report = look(&member);
@@ -155,7 +155,7 @@ fn the_database_that_came_with_a_snapshot_is_checked_when_etcd_would_take_it() {
         faults(&report),
         found("snapshot_database_damaged", "damage")
     );
-    // A database that is newer stays, and nobody reads the other one.
+    // etcd keeps a newer database, and does not read the `.snap.db`.
     fs::write(member.snap("db"), database_at(18)).unwrap();
     assert_eq!(look(&member).verdict, Verdict::Sound);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Small files made to cost much: they end in a report of a usual size.
+//! Checks that small files designed to be expensive still give a report of normal size.
 
 use etcd_files::{CheckOptions, DbReport, InspectOptions, Verdict, check_source, inspect};
 
@@ -14,7 +14,7 @@ fn check(bytes: &[u8]) -> DbReport {
     check_source(&bytes, CheckOptions::default(), &|_| ())
 }
 
-/// What a person gets must stay readable, and the memory that it took is below a machine's.
+/// Asserts that the report's size and the peak memory use are bounded.
 fn assert_small(report: &DbReport) {
     assert_eq!(report.verdict, Verdict::Damaged);
     let text = serde_json::to_string(report).unwrap();
@@ -39,7 +39,7 @@ fn elements_that_share_one_huge_key_are_not_read_for_each() {
     }
     content.extend(key);
     let report = check(&database_around(LEAF, count as u16, &content));
-    // One of them has the bytes for its own.
+    // Only the first element is valid.
     let others = u64::from(count) - 1;
     assert_eq!(report.fault_counts["element_out_of_bounds"], others);
     assert_small(&report);
@@ -53,7 +53,7 @@ fn children_that_share_one_huge_key_are_not_remembered_with_it() {
     for index in 0..count {
         content.extend(((count - index) * 16).to_le_bytes());
         content.extend((key.len() as u32).to_le_bytes());
-        // Far outside, each at another place.
+        // Give each child a different page id far beyond the file.
         content.extend((1_000_000 + u64::from(index)).to_le_bytes());
     }
     content.extend(key);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Files made page by page: what is written soundly is read as such with the same numbers, what
-//! is broken is found, and no bytes at all make the reader panic, loop or take unbounded memory.
+//! Tests on generated files: valid data is read back exactly, damage is found, and no input causes
+//! a panic, an endless loop or unbounded memory use.
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
 

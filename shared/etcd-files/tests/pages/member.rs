@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes the folder of a small member: database, log and raft snapshots. In tests only.
+//! Writes a small member's database, log and raft snapshots.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,17 +12,17 @@ const ENTRY: u8 = 2;
 const STATE: u8 = 3;
 const CRC: u8 = 4;
 const SNAPSHOT: u8 = 5;
-/// The term of everything.
+/// The term of all entries and snapshots.
 const TERM: u64 = 2;
 
-/// A member's folder that is removed when dropped.
+/// A temporary data directory.
 pub struct Member {
     dir: tempfile::TempDir,
     crc: u32,
 }
 
 impl Member {
-    /// One whose database has entries up to `applied` and that has no log yet.
+    /// Creates a member with no log, whose database has applied the entries up to `applied`.
     pub fn new(applied: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("member/snap")).unwrap();
@@ -51,8 +51,8 @@ impl Member {
         fs::write(self.snap(&format!("{TERM:016x}-{index:016x}.snap")), outer).unwrap();
     }
 
-    /// Writes the next segment of the log: the entries `from..=to`, with a snapshot of `snapshot`
-    /// behind them. Gives back its path and where each record begins.
+    /// Writes a segment with the entries `from..=to` and an optional snapshot record. Returns its
+    /// path and the offset of each record.
     pub fn segment(
         &mut self,
         sequence: u64,
@@ -100,7 +100,7 @@ pub fn database_at(applied: u64) -> Vec<u8> {
     database(&[("key", vec![record]), ("meta", meta)])
 }
 
-/// Appends a record as `wal/encoder.go` does; gives back the checksum so far.
+/// Appends a record as `wal/encoder.go` does, and returns the running checksum.
 pub fn record(bytes: &mut Vec<u8>, kind: u8, data: &[u8], crc: u32) -> u32 {
     let crc = crc32c::crc32c_append(crc, data);
     let mut body = vec![0x08, kind];

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Breaks bytes in ways that reach deep: numbers on page and element boundaries, whole pages
-//! moved, checksums made to fit again. Deterministic by its seed.
+//! Seeded mutations that get past the first checks: they change header fields, move whole pages and
+//! repair the meta checksums.
 
 use std::hash::Hasher as _;
 
-/// A small generator (xorshift), so that a seed tells a run completely.
+/// A xorshift generator, so that the seed determines the whole run.
 pub struct Random(u64);
 
 impl Random {
@@ -34,7 +34,7 @@ pub fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..=random.below(8) {
         once(bytes, random);
     }
-    // Three of four keep valid heads, else most runs would end there.
+    // Usually repair the meta checksums, because most checks would otherwise end there.
     if random.below(4) > 0 {
         seal(bytes);
     }
@@ -45,19 +45,19 @@ fn once(bytes: &mut Vec<u8>, random: &mut Random) {
     let pages = bytes.len() / page_bytes;
     let page = random.below(pages) * page_bytes;
     match random.below(12) {
-        // A bit anywhere.
+        // Flip a bit.
         0 | 1 => {
             let at = random.below(bytes.len());
             if let Some(byte) = bytes.get_mut(at) {
                 *byte ^= 1 << random.below(8);
             }
         }
-        // A field of a page head, or of one of the first elements.
+        // Overwrite a field of a page header or an early element.
         2..=6 => {
             let field = [8, 10, 12, 16, 20, 24, 28, 32, 36, 40, 48, 56, 64][random.below(13)];
             write(bytes, page + field, random);
         }
-        // A number of a page, in a head or where a child or root stands.
+        // Write a page id into a header, child or root field.
         7 => {
             let at = page + 8 * random.below(16);
             let id = (random.below(pages + 2) as u64).to_le_bytes();
@@ -65,20 +65,20 @@ fn once(bytes: &mut Vec<u8>, random: &mut Random) {
                 field.copy_from_slice(&id);
             }
         }
-        // One page over another.
+        // Copy one page over another.
         8 => {
             let from = random.below(pages) * page_bytes;
             if from + page_bytes <= bytes.len() && page + page_bytes <= bytes.len() {
                 bytes.copy_within(from..from + page_bytes, page);
             }
         }
-        // A page lost.
+        // Zero a page.
         9 => {
             if let Some(page) = bytes.get_mut(page..page + page_bytes) {
                 page.fill(0);
             }
         }
-        // A piece cut off, or put on.
+        // Truncate the file.
         10 => {
             let keep = random.below(bytes.len() + 1);
             bytes.truncate(keep);
@@ -90,7 +90,7 @@ fn once(bytes: &mut Vec<u8>, random: &mut Random) {
     }
 }
 
-/// A number that is likely to hurt, in one to eight bytes.
+/// Writes a boundary or random value of one to eight bytes.
 fn write(bytes: &mut [u8], at: usize, random: &mut Random) {
     let number: u64 = match random.below(8) {
         0 => 0,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a path is taken for.
+//! Tests how the kind of file at a path is detected.
 
 use std::fs;
 use std::path::Path;
@@ -36,7 +36,7 @@ fn a_snapshot_may_be_called_snap() {
         let found = (report.files, report.verdict);
         assert_eq!(found, (FilesKind::Snapshot, Verdict::Sound), "{name}");
     }
-    // A folder of backups is no member's.
+    // A directory of backups is not a data directory.
     assert!(matches!(look(dir.path()), Err(DbError::NotADataDir { .. })));
 }
 

@@ -82,8 +82,8 @@ proptest! {
         let pages = bytes.len() / PAGE_BYTES;
         let lost = 2 + page.index(pages - 2);
         let mut broken = bytes;
-        // A page that only continues another holds nothing but value bytes: no file format
-        // without checksums can miss those.
+        // Skip overflow pages. They hold only values, whose damage cannot be detected without
+        // checksums.
         let own = u64::from_le_bytes(broken[lost * PAGE_BYTES..][..8].try_into().unwrap());
         prop_assume!(own == lost as u64);
         broken[lost * PAGE_BYTES..(lost + 1) * PAGE_BYTES].fill(0);
@@ -145,7 +145,7 @@ fn keys_behind_a_lost_branch_are_named() {
 fn the_state_before_the_last_commit_is_looked_at() {
     let (records, _) = records_of(&[(1, false, 10), (2, false, 10)]);
     let mut bytes = etcd_database(records);
-    // The newest head (page 1) points at a page past the mark, the other one still at the tree.
+    // Point the newest meta page past the high-water mark, and leave the older one intact.
     bytes[PAGE_BYTES + 32..PAGE_BYTES + 40].copy_from_slice(&900u64.to_le_bytes());
     seal(&mut bytes);
     let report = check(&bytes, 2);

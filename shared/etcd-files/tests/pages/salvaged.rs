@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a lost page means: only objects whose newest state is gone are called lost.
+//! Checks that an object is reported as lost only if its newest revision is unreachable.
 
 use etcd_files::{CheckOptions, DbReport, LostData, check_source};
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes small bbolt files, sound unless told otherwise. In tests only.
+//! Writes small bbolt files.
 
 use std::hash::Hasher as _;
 
@@ -24,7 +24,7 @@ pub fn database(buckets: &[(&str, Records)]) -> Vec<u8> {
     database_of(buckets, 5)
 }
 
-/// The same with as many children to a branch page.
+/// Like [`database`], with the given number of children per branch page.
 pub fn database_of(buckets: &[(&str, Records)], children: usize) -> Vec<u8> {
     let mut writer = Writer::new(children);
     let roots: Records = buckets
@@ -46,7 +46,7 @@ pub fn etcd_database(records: Records) -> Vec<u8> {
     database(&[("key", records), ("meta", meta)])
 }
 
-/// A database whose bucket `key` is one page with this content behind its header, whatever it is.
+/// A database whose bucket `key` is one page with arbitrary content after its header.
 pub fn database_around(flags: u16, count: u16, content: &[u8]) -> Vec<u8> {
     let mut writer = Writer::new(5);
     let mut value = writer
@@ -58,7 +58,6 @@ pub fn database_around(flags: u16, count: u16, content: &[u8]) -> Vec<u8> {
     writer.finish(root)
 }
 
-/// The key of a revision.
 pub fn revision(main: i64, sub: i64, is_deletion: bool) -> Vec<u8> {
     let mut key = main.to_be_bytes().to_vec();
     key.push(b'_');
@@ -95,7 +94,7 @@ pub fn varint(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number as u8);
 }
 
-/// Makes the checksum of both meta pages fit their fields.
+/// Recomputes the checksums of both meta pages.
 pub fn seal(bytes: &mut [u8]) {
     for meta in [0, PAGE_BYTES] {
         if let Some(page) = bytes.get_mut(meta..meta + 80) {
@@ -114,7 +113,7 @@ impl Writer {
         }
     }
 
-    /// Writes a tree and gives back its root page.
+    /// Writes a tree and returns its root page.
     fn tree(&mut self, records: &Records, flags: u32) -> u64 {
         let mut level: Records = Vec::new();
         let mut leaf: Vec<&(Vec<u8>, Vec<u8>)> = Vec::new();
