@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::thread::{Builder, ScopedJoinHandle};
 
-use super::database::{CheckOptions, check_source, read_metas};
+use super::database::{CheckOptions, check_source};
 use super::error::DbError;
-use super::fault::{Fault, FaultKind};
+use super::fault::{Fault, FaultKind, Verdict};
+use super::meta_pages::read_metas;
 use super::progress::Progress;
-use super::report::{DbReport, Trailer, Verdict};
+use super::report::{DbReport, Trailer};
 use super::snapshot::{has_trailer, hash_of};
 use super::source::{FileSource, Prefix, Source as _};
 

@@ -12,14 +12,15 @@ mod database;
 mod error;
 mod fault;
 mod file;
-mod filefault;
 mod files;
 pub mod format;
+mod hex_id;
 #[cfg(feature = "hints")]
 mod hints;
 mod history;
 mod identity;
 mod layout;
+mod meta_pages;
 mod mvcc;
 mod progress;
 mod raftsnap;
@@ -35,9 +36,10 @@ mod window;
 
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;
-pub use fault::{BboltAge, EtcdText, Fault, FaultKind, Place, Severity, Step};
+pub use fault::{
+    BboltAge, EtcdText, Fault, FaultKind, FileFault, FileFaultKind, Place, Severity, Step, Verdict,
+};
 pub use file::{check_file, check_streamed};
-pub use filefault::{FileFault, FileFaultKind};
 pub use files::{InspectOptions, inspect, inspect_bytes};
 pub use history::compare_with_log;
 pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member};
@@ -47,7 +49,7 @@ pub use progress::{Part, Progress};
 pub use raftsnap::RaftSnapshot;
 pub use report::{
     BucketUse, DbReport, FilesKind, FilesReport, HeldState, LostData, LostResource, MetaPage,
-    OlderState, Sizes, Trailer, Verdict,
+    OlderState, Sizes, Trailer,
 };
 pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};

@@ -5,10 +5,9 @@ use std::io;
 use prost::Message;
 use serde::Serialize;
 
-use super::filefault::{FileFault, FileFaultKind};
+use super::fault::{FileFault, FileFaultKind};
 use super::identity::ConfState;
 use super::source::Source;
-use super::wal::ConfStateMessage;
 use super::window::Window;
 
 /// Bytes hashed at a time.
@@ -31,6 +30,15 @@ pub struct RaftSnapshot {
     pub conf_state: Option<ConfState>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault: Option<FileFault>,
+}
+
+/// `raftpb.ConfState`.
+#[derive(Clone, PartialEq, Eq, Message)]
+struct ConfStateMessage {
+    #[prost(uint64, repeated, packed = "false", tag = "1")]
+    voters: Vec<u64>,
+    #[prost(uint64, repeated, packed = "false", tag = "2")]
+    learners: Vec<u64>,
 }
 
 /// `raftpb.SnapshotMetadata`.

@@ -3,8 +3,7 @@
 use super::bitmap::Bitmap;
 use crate::Progress;
 use crate::fault::{Place, Step};
-use crate::layout::{Meta, NO_FREELIST};
-use crate::mvcc::Revision;
+use crate::layout::{Meta, NO_FREELIST, Revision};
 use crate::source::Source;
 
 /// The state that all threads share during a walk of a database.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::filefault::{FileFault, FileFaultKind};
+use crate::fault::{FileFault, FileFaultKind};
 use crate::raftsnap::RaftSnapshot;
 use crate::report::DbReport;
 use crate::wal::WalReport;

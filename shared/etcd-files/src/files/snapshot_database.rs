@@ -4,9 +4,8 @@ use std::path::Path;
 
 use crate::Progress;
 use crate::database::CheckOptions;
+use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::file::check_file;
-use crate::filefault::{FileFault, FileFaultKind};
-use crate::report::Verdict;
 
 /// The number of etcd's predicted messages to keep.
 const MAX_TEXTS: usize = 6;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::mvcc::{KeyValue, Revision};
+use crate::layout::{KeyValue, Revision};
 use crate::wal::Write;
 
 /// The bytes of a value that are compared. The rest of a long value lies in overflow pages, which

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
     /// The affected member.
-    #[serde(with = "crate::report::hex_id")]
+    #[serde(with = "crate::hex_id")]
     pub member_id: u64,
     pub alarm: AlarmKind,
 }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
 use super::small::SmallBucket;
-use crate::mvcc::{Compaction, Revision};
+use crate::layout::Revision;
+use crate::mvcc::Compaction;
 
 /// The membership, versions and raft position that a database records.
 ///

@@ -7,13 +7,12 @@ use serde::Serialize;
 use super::hash::{HashKv, HashOutcome, HashSink, HashWish, Superseded};
 use super::latest::{KeyCount, Latest, RecordPlace};
 use super::prefix::{PrefixTally, PrefixUse};
-use super::record::KeyValue;
-use super::revision::Revision;
 use super::sequence::Sequence;
 use crate::check::{
     BucketTree, Ground, Lost, Mode, Sink, Unit, UnitTally, Walker, append_crc, run_units,
 };
 use crate::fault::{FaultKind, FaultLog};
+use crate::layout::{KeyValue, Revision};
 use crate::{Part, Progress};
 
 /// Limits the [`Span::marks`] of all threads, at 8 bytes each. Units without marks are read twice.

@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::latest::RecordPlace;
-use super::revision::Revision;
 use crate::check::Sink;
 use crate::fault::FaultKind;
+use crate::layout::Revision;
 use std::sync::{Mutex, PoisonError};
 
 /// The hash of the bucket `key`, as `etcdctl endpoint hashkv` reports it.

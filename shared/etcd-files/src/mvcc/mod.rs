@@ -6,13 +6,9 @@ mod content;
 mod hash;
 mod latest;
 mod prefix;
-mod record;
-mod revision;
 mod sequence;
 
 pub use content::KeyContent;
 pub(crate) use content::{Compaction, scan_keys};
 pub use hash::{HashKv, HashOutcome, HashWish};
 pub use prefix::{PrefixUse, Resource, resource_of};
-pub use record::KeyValue;
-pub use revision::Revision;

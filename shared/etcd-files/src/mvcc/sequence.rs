@@ -7,7 +7,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::revision::Revision;
+use crate::layout::Revision;
 
 /// A summary of records that were read in order. Threads summarize neighboring subtrees separately.
 #[derive(Clone, Debug)]

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::verdict::Verdict;
-use crate::fault::Fault;
+use crate::fault::{Fault, Verdict};
 use crate::identity::Identity;
 use crate::layout::MetaFault;
 use crate::mvcc::{HashOutcome, KeyContent, Resource};
@@ -37,6 +36,27 @@ pub struct DbReport {
     pub changed_while_read: bool,
     /// Whether the file is usable for `etcdutl snapshot restore`.
     pub can_be_restored_from: bool,
+}
+
+impl DbReport {
+    /// Adds a fault that was found after the walk.
+    pub(crate) fn add_fault(&mut self, fault: Fault) {
+        let name = fault.kind.name().to_owned();
+        *self.fault_counts.entry(name).or_default() += 1;
+        self.faults.push(fault);
+        self.judge();
+    }
+
+    /// Derives the verdict from the faults.
+    pub(crate) fn judge(&mut self) {
+        self.verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
+        // Pages that were read at different times can disagree even in a sound file.
+        if self.changed_while_read {
+            self.verdict = Verdict::Unknown;
+        }
+        self.can_be_restored_from =
+            matches!(self.verdict, Verdict::Sound | Verdict::Warning) && self.state.is_some();
+    }
 }
 
 /// The SHA-256 at the end of a snapshot and that of the preceding bytes, both in hex.

@@ -3,12 +3,9 @@
 //! The results of checks. Their JSON form is stable.
 
 mod database;
-pub(crate) mod hex_id;
-mod verdict;
 mod whole;
 
 pub use database::{
     BucketUse, DbReport, HeldState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
 };
-pub use verdict::Verdict;
 pub use whole::{FilesKind, FilesReport};

@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use super::database::DbReport;
-use super::verdict::Verdict;
-use crate::filefault::FileFault;
+use crate::fault::{FileFault, Verdict};
 use crate::raftsnap::RaftSnapshot;
 use crate::wal::WalReport;
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::mvcc::Revision;
+use crate::layout::Revision;
 
 /// The search stops when it reaches any of these limits.
 const MAX_KEYS: usize = 50_000;

@@ -5,8 +5,7 @@
 
 use crate::Progress;
 use crate::check::Ground;
-use crate::layout::{LeafElement, PageHeader};
-use crate::mvcc::{KeyValue, Revision};
+use crate::layout::{KeyValue, LeafElement, PageHeader, Revision};
 use crate::window::Window;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use super::found::{Found, Place};
 use crate::check::{BucketTree, Ground, Mode, Sink, Walker, run_units};
 use crate::fault::FaultKind;
-use crate::mvcc::{KeyValue, Revision};
+use crate::layout::{KeyValue, Revision};
 use crate::{Part, Progress};
 
 /// What the reachable tree holds of the records and keys that a search found.

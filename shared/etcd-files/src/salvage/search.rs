@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::found::Found;
 use super::leaves::{LeafReader, pages};
 use crate::check::{Ground, Lost};
-use crate::mvcc::Revision;
+use crate::layout::Revision;
 
 /// Searches the broken and the unlinked pages for records of the lost `ranges`, which are sorted by
 /// their first key.

@@ -2,8 +2,7 @@
 
 use super::leaves::{LeafReader, pages};
 use crate::check::Ground;
-use crate::layout::PageKind;
-use crate::mvcc::{KeyValue, Revision};
+use crate::layout::{KeyValue, PageKind, Revision};
 use crate::{Part, Progress};
 
 /// Visits the records from revision `first` on in the leaves that no walk has reached, each with

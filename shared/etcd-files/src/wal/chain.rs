@@ -7,7 +7,7 @@ use super::frame::{Frame, LENGTH_BYTES, frame_at, is_torn};
 use super::identity::{WalIdentity, parse_metadata};
 use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, HardState, SegmentReport};
-use crate::filefault::{FileFault, FileFaultKind};
+use crate::fault::{FileFault, FileFaultKind};
 use crate::source::Source;
 use crate::window::Window;
 

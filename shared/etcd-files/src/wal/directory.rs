@@ -8,8 +8,7 @@ use super::chain::Chain;
 use super::report::{SegmentReport, WalReport};
 use super::segment::{Segment, segment_name, segments_in};
 use crate::Progress;
-use crate::filefault::{FileFault, FileFaultKind};
-use crate::report::Verdict;
+use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::source::{FileSource, Source};
 
 /// Checks all segments in `dir`. `start` is the index of the raft snapshot that the member starts

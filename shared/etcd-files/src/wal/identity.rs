@@ -15,9 +15,9 @@ use crate::window::Window;
 /// The ids that every WAL segment records at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalIdentity {
-    #[serde(with = "crate::report::hex_id")]
+    #[serde(with = "crate::hex_id")]
     pub member_id: u64,
-    #[serde(with = "crate::report::hex_id")]
+    #[serde(with = "crate::hex_id")]
     pub cluster_id: u64,
 }
 

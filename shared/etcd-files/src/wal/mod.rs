@@ -21,7 +21,6 @@ pub use directory::check_wal;
 pub use frame::{Frame, encode_frame, frame_at};
 pub use history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
 pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of};
-pub(crate) use record::ConfStateMessage;
 pub use record::{FullEntry, Metadata, RecordKind, SnapshotRecord, State};
 pub use replay::{ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};

@@ -81,12 +81,3 @@ pub struct Metadata {
     #[prost(uint64, tag = "2")]
     pub cluster_id: u64,
 }
-
-/// `raftpb.ConfState`.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct ConfStateMessage {
-    #[prost(uint64, repeated, packed = "false", tag = "1")]
-    pub voters: Vec<u64>,
-    #[prost(uint64, repeated, packed = "false", tag = "2")]
-    pub learners: Vec<u64>,
-}

@@ -3,9 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::identity::WalIdentity;
-use crate::fault::Severity;
-use crate::filefault::FileFault;
-use crate::report::Verdict;
+use crate::fault::{FileFault, Severity, Verdict};
 
 /// The result of checking a WAL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -75,7 +73,7 @@ pub struct EntryPosition {
 pub struct HardState {
     pub term: u64,
     /// The member that this one voted for in `term`.
-    #[serde(with = "crate::report::hex_id")]
+    #[serde(with = "crate::hex_id")]
     pub vote: u64,
     /// The index of the last entry known to be committed.
     pub commit: u64,

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::fault::Severity;
+use super::kind::Severity;
 
 /// The overall result for a file or data directory, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::fault::Severity;
+use super::kind::Severity;
 
 /// A fault in a WAL segment or raft snapshot, or a disagreement between a member's files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
