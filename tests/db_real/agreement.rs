@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use db_report::{
-    CheckOptions, DbReport, HashOutcome, HashWish, InspectOptions, Verdict, check_file, inspect,
+    CheckOptions, DbReport, HashOptions, HashOutcome, InspectOptions, Verdict, check_file, inspect,
 };
 use serde_json::Value;
 
@@ -185,9 +185,9 @@ fn the_hash_at_an_older_revision_is_the_member_s() {
         let ours: Vec<_> = revisions
             .map(|at| {
                 let options = CheckOptions {
-                    hash: HashWish {
+                    hash: HashOptions {
                         at: Some(at),
-                        ..HashWish::default()
+                        ..HashOptions::default()
                     },
                     ..CheckOptions::default()
                 };
@@ -200,9 +200,9 @@ fn the_hash_at_an_older_revision_is_the_member_s() {
             .collect();
         assert_eq!(ours, theirs, "{release}");
         let options = CheckOptions {
-            hash: HashWish {
+            hash: HashOptions {
                 at: Some(compacted - 1),
-                ..HashWish::default()
+                ..HashOptions::default()
             },
             ..CheckOptions::default()
         };
@@ -237,7 +237,7 @@ fn a_file_from_before_a_compaction_compares_with_the_member_after_it() {
             etcd.compact(compacted);
             let theirs = etcd.hash_kv(last);
             let options = CheckOptions {
-                hash: HashWish {
+                hash: HashOptions {
                     at: None,
                     compacted_at: Some(compacted),
                 },
@@ -257,7 +257,7 @@ fn a_file_from_before_a_compaction_compares_with_the_member_after_it() {
         }
         etcd.compact(etcd.revision());
         let options = CheckOptions {
-            hash: HashWish {
+            hash: HashOptions {
                 at: None,
                 compacted_at: Some(last + 1),
             },

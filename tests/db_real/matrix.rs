@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use db_report::{BboltAge, CheckOptions, DbReport, EtcdText, Verdict, check_file};
+use db_report::{BboltVersions, CheckOptions, DbReport, EtcdMessage, Verdict, check_file};
 
 use crate::damage::{DAMAGES, Damage};
 use crate::etcd::{Etcd, copy_dir, db_of};
@@ -86,7 +86,7 @@ const EXACT: [&str; 3] = [
 ];
 
 /// Whether one of our texts is in etcd's output; one that claims to be certain as exact as that is.
-fn is_foretold(output: &str, said: &[&EtcdText]) -> bool {
+fn is_foretold(output: &str, said: &[&EtcdMessage]) -> bool {
     let exact: Vec<&str> = EXACT.into_iter().filter(|e| output.contains(e)).collect();
     said.iter().any(|says| {
         let is_exact = exact.is_empty() || exact.iter().any(|e| says.text.contains(e));
@@ -95,7 +95,7 @@ fn is_foretold(output: &str, said: &[&EtcdText]) -> bool {
 }
 
 /// Starts real etcd on every broken copy and compares its last words with ours.
-fn predicts(release: &str, age: BboltAge) {
+fn predicts(release: &str, age: BboltVersions) {
     let next = AtomicUsize::new(0);
     let problems = std::sync::Mutex::new(Vec::new());
     let work = || {
@@ -108,7 +108,7 @@ fn predicts(release: &str, age: BboltAge) {
             let data = dir.path().join("data");
             copy_dir(&golden(release).join("data"), &data);
             let (_, report) = report_on(&db_of(&data), damage);
-            let said: Vec<&EtcdText> = report
+            let said: Vec<&EtcdMessage> = report
                 .faults
                 .iter()
                 .flat_map(|fault| &fault.etcd_says)
@@ -149,15 +149,15 @@ fn predicts(release: &str, age: BboltAge) {
 
 #[test]
 fn what_etcd_3_4_23_dies_with_is_foretold() {
-    predicts("3.4.23", BboltAge::Before137);
+    predicts("3.4.23", BboltVersions::Before137);
 }
 
 #[test]
 fn what_etcd_3_5_1_dies_with_is_foretold() {
-    predicts("3.5.1", BboltAge::Before137);
+    predicts("3.5.1", BboltVersions::Before137);
 }
 
 #[test]
 fn what_etcd_3_5_16_dies_with_is_foretold() {
-    predicts("3.5.16", BboltAge::From137);
+    predicts("3.5.16", BboltVersions::From137);
 }

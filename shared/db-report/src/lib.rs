@@ -10,9 +10,9 @@ mod progress;
 mod text;
 
 pub use etcd_files::{
-    Alarm, AlarmKind, BboltAge, BucketUse, CheckOptions, ConfState, DbError, DbReport,
-    EntryPosition, EtcdText, Fault, FaultKind, FileFault, FileFaultKind, FileSource, FilesKind,
-    FilesReport, HardState, HashKv, HashOutcome, HashWish, HeldState, Identity, InspectOptions,
+    Alarm, AlarmKind, BboltVersions, BucketUse, CheckOptions, ConfState, DbError, DbReport,
+    DbState, EntryPosition, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, FileSource,
+    FilesKind, FilesReport, HardState, HashKv, HashOptions, HashOutcome, Identity, InspectOptions,
     KeyContent, LostData, LostResource, Member, Meta, MetaFault, MetaPage, OlderState, Part, Place,
     PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity, Sizes, SnapshotError,
     SnapshotSum, SnapshotVerifier, Source, Step, Trailer, V2Content, Verdict, WalIdentity,

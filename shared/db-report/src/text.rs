@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use base::human::{counted, human_bytes};
 use cli::output::Style;
 use etcd_files::{
-    DbReport, EtcdText, Fault, FileFault, FilesReport, HashOutcome, HeldState, KeyContent,
+    DbReport, DbState, EtcdMessage, Fault, FileFault, FilesReport, HashOutcome, KeyContent,
     LostData, MetaPage, PrefixUse, RaftSnapshot, Severity, Verdict, WalReport,
 };
 
@@ -135,7 +135,7 @@ fn show_meta(meta: &MetaPage) -> String {
     }
 }
 
-fn render_state(out: &mut String, state: &HeldState) {
+fn render_state(out: &mut String, state: &DbState) {
     let sizes = &state.sizes;
     line(
         out,
@@ -300,7 +300,7 @@ fn render_fault(out: &mut String, fault: &Fault) {
     if let Some(place) = show_place(fault) {
         line(out, 2, &place);
     }
-    for EtcdText {
+    for EtcdMessage {
         age,
         text,
         is_uncertain,

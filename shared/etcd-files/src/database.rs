@@ -3,17 +3,17 @@
 use super::fault::{Fault, FaultKind, FaultLog, Verdict};
 use super::history::check_revisions;
 use super::layout::Meta;
-use super::meta_pages::{meta_pages, read_metas, tell_metas};
-use super::mvcc::HashWish;
+use super::lost_data::find_lost;
+use super::meta_pages::{meta_pages, read_metas, report_invalid_metas};
+use super::mvcc::HashOptions;
 use super::progress::{Part, Progress};
 use super::report::{DbReport, OlderState};
-use super::salvage::find_lost;
 use super::source::Source;
 use super::state::walk_state;
 
 #[derive(Clone, Copy, Debug)]
 pub struct CheckOptions {
-    pub hash: HashWish,
+    pub hash: HashOptions,
     pub threads: usize,
 }
 
@@ -31,7 +31,7 @@ impl CheckOptions {
 impl Default for CheckOptions {
     fn default() -> Self {
         Self {
-            hash: HashWish::default(),
+            hash: HashOptions::default(),
             threads: 2,
         }
     }
@@ -50,7 +50,7 @@ pub fn check_source(
     if source.is_empty() {
         faults.push(Fault::new(FaultKind::EmptyFile, None, 0));
     } else {
-        tell_metas(&metas, source.len(), &mut faults);
+        report_invalid_metas(&metas, source.len(), &mut faults);
     }
     let mut valid: Vec<Meta> = metas.iter().filter_map(|meta| meta.ok()).collect();
     valid.sort_by_key(|meta| std::cmp::Reverse(meta.txid));
@@ -84,7 +84,7 @@ pub fn check_source(
             report.lost = Some(find_lost(&walk, options.threads));
             report.older_state = valid.get(1).map(|older| {
                 begins(Part::OlderState);
-                let hash = HashWish::default();
+                let hash = HashOptions::default();
                 let walk = walk_state(source, older, hash, options.threads, progress);
                 OlderState {
                     txid: older.txid,
@@ -104,11 +104,11 @@ pub fn check_source(
         .iter()
         .map(|(name, count)| ((*name).to_owned(), *count))
         .collect();
-    let mut told = faults.into_faults();
+    let mut listed = faults.into_faults();
     if let Some(walk) = walked {
-        walk.complete_texts(&mut told);
+        walk.complete_messages(&mut listed);
     }
-    report.faults = told;
-    report.judge();
+    report.faults = listed;
+    report.update_verdict();
     report
 }

@@ -72,7 +72,7 @@ fn check_with(
         .has_changed()
         .map_err(|error| DbError::io(path, error))?;
     report.changed_while_read = changed || read_metas(&file) != before;
-    report.judge();
+    report.update_verdict();
     if is_snapshot && report.trailer.is_none() && report.verdict != Verdict::Damaged {
         // A snapshot is not sound unless its checksum was verified.
         report.verdict = Verdict::Unknown;

@@ -20,12 +20,12 @@ mod hints;
 mod history;
 mod identity;
 mod layout;
+mod lost_data;
 mod meta_pages;
 mod mvcc;
 mod progress;
-mod raftsnap;
+mod raft_snapshot;
 mod report;
-mod salvage;
 mod snapshot;
 mod source;
 mod state;
@@ -37,18 +37,19 @@ mod window;
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;
 pub use fault::{
-    BboltAge, EtcdText, Fault, FaultKind, FileFault, FileFaultKind, Place, Severity, Step, Verdict,
+    BboltVersions, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, Place, Severity, Step,
+    Verdict,
 };
 pub use file::{check_file, check_streamed};
 pub use files::{InspectOptions, inspect, inspect_bytes};
 pub use history::compare_with_log;
 pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member};
 pub use layout::{Meta, MetaFault};
-pub use mvcc::{HashKv, HashOutcome, HashWish, KeyContent, PrefixUse, Resource};
+pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{Part, Progress};
-pub use raftsnap::RaftSnapshot;
+pub use raft_snapshot::RaftSnapshot;
 pub use report::{
-    BucketUse, DbReport, FilesKind, FilesReport, HeldState, LostData, LostResource, MetaPage,
+    BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, MetaPage,
     OlderState, Sizes, Trailer,
 };
 pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};

@@ -2,7 +2,7 @@
 
 //! Reads and checks the two meta pages at the start of a database.
 
-use super::fault::{EtcdText, Fault, FaultKind, FaultLog};
+use super::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
 use super::layout::{Meta, MetaFault, PAGE_HEADER_BYTES, PageHeader, PageKind, detect_page_size};
 use super::report::MetaPage;
 use super::source::Source;
@@ -52,7 +52,7 @@ pub(crate) fn meta_pages(metas: &[Result<Meta, MetaFault>; 2]) -> Vec<MetaPage> 
         .collect()
 }
 
-pub(crate) fn tell_metas(
+pub(crate) fn report_invalid_metas(
     metas: &[Result<Meta, MetaFault>; 2],
     file_bytes: u64,
     faults: &mut FaultLog,
@@ -82,12 +82,12 @@ pub(crate) fn tell_metas(
             other_is_valid,
         };
         let offset = u64::from(number) * u64::from(page_bytes);
-        let says = if other_is_valid && file_bytes >= 2 * u64::from(page_bytes) {
+        let messages = if other_is_valid && file_bytes >= 2 * u64::from(page_bytes) {
             Vec::new()
         } else {
-            EtcdText::both(&opens_with)
+            EtcdMessage::both(&opens_with)
         };
-        faults.push(Fault::new(kind, Some(u64::from(number)), offset).says(says));
+        faults.push(Fault::new(kind, Some(u64::from(number)), offset).with_messages(messages));
     }
 }
 

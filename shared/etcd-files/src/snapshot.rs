@@ -60,7 +60,7 @@ pub struct SnapshotSum {
 pub enum SnapshotError {
     /// The size is not a whole number of pages plus a trailer.
     #[error("the snapshot is truncated after {bytes} bytes")]
-    BrokenOff { bytes: u64 },
+    Truncated { bytes: u64 },
 }
 
 impl SnapshotVerifier {
@@ -80,7 +80,7 @@ impl SnapshotVerifier {
     /// Ends the stream. Fails if its size is impossible for a complete snapshot.
     pub fn finish(self) -> Result<SnapshotSum, SnapshotError> {
         if !has_trailer(self.bytes) || self.bytes <= TRAILER_BYTES as u64 {
-            return Err(SnapshotError::BrokenOff { bytes: self.bytes });
+            return Err(SnapshotError::Truncated { bytes: self.bytes });
         }
         Ok(SnapshotSum {
             bytes: self.bytes,
@@ -135,7 +135,7 @@ mod tests {
         verifier.push(&snapshot()[..1000]);
         assert_eq!(
             verifier.finish(),
-            Err(SnapshotError::BrokenOff { bytes: 1000 })
+            Err(SnapshotError::Truncated { bytes: 1000 })
         );
         assert!(SnapshotVerifier::default().finish().is_err());
     }

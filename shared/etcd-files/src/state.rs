@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use super::check::{
-    BucketTree, CountingSink, Forest, Ground, Lost, Mode, UnitTally, Walker, append_crc,
-    check_freelist, walk_forest,
+    BucketTree, DiscardSink, LostRange, Mode, RootBucket, UnitTally, WalkContext, Walker,
+    append_crc, check_freelist, walk_root_bucket,
 };
-use super::fault::{BboltAge, EtcdText, Fault, FaultKind, FaultLog, dies};
+use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
 use super::identity::{Identity, SmallBucket, SmallSink, read_identity};
 use super::layout::{Meta, PageHeader};
-use super::mvcc::{HashOutcome, HashWish, KeyContent, scan_keys};
+use super::mvcc::{HashOptions, HashOutcome, KeyContent, scan_keys};
 use super::progress::{Part, Progress};
-use super::report::{BucketUse, HeldState, Sizes};
+use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
 use super::window::Window;
 
 /// The metadata buckets whose records are decoded.
-const SMALL: [&str; 6] = [
+const METADATA_BUCKETS: [&str; 6] = [
     "meta",
     "members",
     "members_removed",
@@ -27,10 +27,10 @@ const SMALL: [&str; 6] = [
 
 /// The result of walking the tree of one meta page.
 pub(crate) struct Walk<'a> {
-    pub(crate) ground: Ground<'a>,
-    pub(crate) state: HeldState,
+    pub(crate) context: WalkContext<'a>,
+    pub(crate) state: DbState,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
     /// The bucket `key`.
     pub(crate) key: Option<BucketTree>,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Walk<'a> {
 pub(crate) fn walk_state<'a>(
     source: &'a dyn Source,
     meta: &Meta,
-    hash: HashWish,
+    hash: HashOptions,
     threads: usize,
     progress: &'a (dyn Fn(Progress) + Sync),
 ) -> Walk<'a> {
@@ -61,46 +61,46 @@ pub(crate) fn walk_state<'a>(
 fn walk_once<'a>(
     source: &'a dyn Source,
     meta: &Meta,
-    hash: HashWish,
+    hash: HashOptions,
     threads: usize,
     progress: &'a (dyn Fn(Progress) + Sync),
 ) -> Walk<'a> {
-    let ground = Ground::new(source, meta, progress);
-    let Forest {
+    let context = WalkContext::new(source, meta, progress);
+    let RootBucket {
         buckets,
         root,
         mut faults,
         mut lost,
-    } = walk_forest(&ground, meta);
-    if ground.file_pages < ground.high_water {
-        let offset = ground.offset(ground.file_pages);
+    } = walk_root_bucket(&context, meta);
+    if context.file_pages < context.high_water {
+        let offset = context.offset(context.file_pages);
         let kind = FaultKind::Truncated {
             file_bytes: source.len(),
-            expected_bytes: ground.offset(ground.high_water),
+            expected_bytes: context.offset(context.high_water),
         };
-        let is_tiny = source.len() < 2 * ground.page_bytes;
-        let says = if is_tiny {
-            EtcdText::both("file size too small")
+        let is_tiny = source.len() < 2 * context.page_bytes;
+        let messages = if is_tiny {
+            EtcdMessage::both("file size too small")
         } else {
             Vec::new()
         };
-        faults.push(Fault::new(kind, None, offset).says(says));
+        faults.push(Fault::new(kind, None, offset).with_messages(messages));
     }
     let mut tallies = vec![UnitTally::default(); buckets.len()];
     let mut small: BTreeMap<&str, SmallBucket> = BTreeMap::new();
     let mut nested: Vec<(u32, String, Vec<u8>)> = Vec::new();
-    let mut walker = Walker::new(&ground, Mode::Verify);
+    let mut walker = Walker::new(&context, Mode::Verify);
     for (bucket, tally) in buckets.iter().zip(&mut tallies) {
         if bucket.name == "key" {
             continue;
         }
-        *tally = if SMALL.contains(&bucket.name.as_str()) {
+        *tally = if METADATA_BUCKETS.contains(&bucket.name.as_str()) {
             let mut sink = SmallSink::new(&bucket.name);
             let tally = bucket.walk(&mut walker, &mut sink);
             small.insert(&bucket.name, sink.records);
             tally
         } else {
-            bucket.walk(&mut walker, &mut CountingSink)
+            bucket.walk(&mut walker, &mut DiscardSink)
         };
         let inner = walker.nested.drain(..);
         nested.extend(inner.map(|(name, ..)| (bucket.order, bucket.name.clone(), name)));
@@ -115,7 +115,7 @@ fn walk_once<'a>(
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
     if let Some((bucket, tally)) = key.and_then(|at| buckets.get(at).zip(tallies.get_mut(at))) {
-        let scan = scan_keys(&ground, bucket, compaction, hash, threads);
+        let scan = scan_keys(&context, bucket, compaction, hash, threads);
         *tally = scan.tally;
         content = Some(scan.content);
         hash_kv = scan.hash;
@@ -131,11 +131,15 @@ fn walk_once<'a>(
     lost.extend(walker.lost);
     for (order, bucket, name) in nested {
         let kind = FaultKind::NestedBucket {
-            name: super::check::show_key(&bucket, &name),
+            name: super::check::format_key(&bucket, &name),
         };
         let place = super::check::place(&bucket, &[], None, None);
-        let says = EtcdText::both("index out of range");
-        faults.push(Fault::new(kind, None, 0).at(place, vec![order]).says(says));
+        let messages = EtcdMessage::both("index out of range");
+        faults.push(
+            Fault::new(kind, None, 0)
+                .at(place, vec![order])
+                .with_messages(messages),
+        );
     }
     // If the root bucket is damaged, its faults already explain a missing bucket.
     let is_listed = lost.iter().all(|lost| !lost.bucket.is_empty());
@@ -147,7 +151,7 @@ fn walk_once<'a>(
             faults.push(Fault::new(kind, None, 0));
         }
     }
-    check_freelist(&ground, &mut faults);
+    check_freelist(&context, &mut faults);
     let is_sound = !faults.is_damaged();
     if !is_sound {
         hash_kv = HashOutcome::NotComputed;
@@ -174,9 +178,9 @@ fn walk_once<'a>(
             overflow_pages: tally.overflow_pages,
             is_inline: bucket.root == 0,
         });
-    let state = HeldState {
+    let state = DbState {
         txid: meta.txid,
-        sizes: sizes(&ground),
+        sizes: sizes(&context),
         buckets: uses.collect(),
         content,
         hash_kv,
@@ -185,7 +189,7 @@ fn walk_once<'a>(
     };
     let _ = root;
     Walk {
-        ground,
+        context,
         state,
         faults,
         lost,
@@ -193,30 +197,30 @@ fn walk_once<'a>(
     }
 }
 
-fn sizes(ground: &Ground<'_>) -> Sizes {
-    let used = ground.visited.count() + 2;
+fn sizes(context: &WalkContext<'_>) -> Sizes {
+    let used = context.visited.count() + 2;
     Sizes {
-        page_bytes: ground.page_bytes,
-        db_bytes: ground.offset(ground.high_water),
-        in_use_bytes: used.saturating_mul(ground.page_bytes),
-        free_pages: ground.high_water.saturating_sub(used),
+        page_bytes: context.page_bytes,
+        db_bytes: context.offset(context.high_water),
+        in_use_bytes: used.saturating_mul(context.page_bytes),
+        free_pages: context.high_water.saturating_sub(used),
     }
 }
 
 impl Walk<'_> {
     /// Adds the predictions that need the full set of used pages. Old bbolt versions mark the id in
     /// a misplaced page's header, and then fail at the page that really has that id.
-    pub(crate) fn complete_texts(&self, faults: &mut [Fault]) {
-        let mut window = Window::new(self.ground.source);
+    pub(crate) fn complete_messages(&self, faults: &mut [Fault]) {
+        let mut window = Window::new(self.context.source);
         for fault in faults {
             let FaultKind::WrongPageId { found } = fault.kind else {
                 continue;
             };
-            let is_told = fault
+            let is_reported = fault
                 .etcd_says
                 .iter()
-                .any(|text| text.age == BboltAge::Before137);
-            if is_told || !self.ground.visited.get(found) {
+                .any(|text| text.age == BboltVersions::Before137);
+            if is_reported || !self.context.visited.get(found) {
                 continue;
             }
             let header = window
@@ -225,9 +229,10 @@ impl Walk<'_> {
                 .and_then(PageHeader::parse);
             let Some(header) = header else { continue };
             let texts =
-                dies::of_header(found, header, self.ground.high_water, true, &[]).into_iter();
-            let older: Vec<EtcdText> = texts
-                .filter(|text| text.age == BboltAge::Before137)
+                panic_messages::of_header(found, header, self.context.high_water, true, &[])
+                    .into_iter();
+            let older: Vec<EtcdMessage> = texts
+                .filter(|text| text.age == BboltVersions::Before137)
                 .collect();
             fault.etcd_says.splice(0..0, older);
         }

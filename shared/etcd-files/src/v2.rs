@@ -13,7 +13,7 @@ use serde::Deserialize;
 use thiserror::Error;
 
 use crate::files::find_files;
-use crate::raftsnap::read_v2_store;
+use crate::raft_snapshot::read_v2_store;
 use crate::wal::{Frame, RecordKind, frame_at};
 use crate::window::Window;
 use crate::{DbError, FileSource, FilesReport, Identity};

@@ -7,7 +7,7 @@ use super::source::Source;
 /// The initial read-ahead. It doubles while reads stay sequential.
 const FIRST_AHEAD_BYTES: u64 = 16 * 1024;
 /// The largest read-ahead, which is small enough to stay in the processor's cache.
-const MOST_AHEAD_BYTES: u64 = 64 * 1024;
+const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 /// The largest forward jump that still counts as sequential.
 const NEAR_BYTES: u64 = 32 * 1024;
 
@@ -56,7 +56,7 @@ impl<'s> Window<'s> {
             self.ahead = match (is_forward, self.ahead) {
                 (false, _) => 0,
                 (true, 0) => FIRST_AHEAD_BYTES,
-                (true, ahead) => (ahead * 2).min(MOST_AHEAD_BYTES),
+                (true, ahead) => (ahead * 2).min(MAX_AHEAD_BYTES),
             };
             let ahead = self.ahead.min(left).max(wanted);
             if let Err(error) = self.fill(offset, ahead) {

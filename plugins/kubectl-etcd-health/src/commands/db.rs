@@ -6,7 +6,7 @@ use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
 use cli::output::Printer;
 use db_report::{
-    CheckOptions, HashWish, InspectOptions, exit_code, follow, inspect, inspect_bytes, render,
+    CheckOptions, HashOptions, InspectOptions, exit_code, follow, inspect, inspect_bytes, render,
     render_json,
 };
 use diagnosis::upgrade::UpgradeTarget;
@@ -65,7 +65,7 @@ pub enum DbFormat {
 pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     let options = InspectOptions {
         check: CheckOptions {
-            hash: HashWish {
+            hash: HashOptions {
                 at: args.rev,
                 compacted_at: args.compacted,
             },

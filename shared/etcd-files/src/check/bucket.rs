@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::ground::{Ground, Lost, place, show_key};
+use super::context::{LostRange, WalkContext, format_key, place};
 use super::leaf::Sink;
 use super::unit::{Unit, UnitTally};
 use super::walker::{Mode, Walker};
@@ -17,7 +17,7 @@ const ENOUGH_UNITS: usize = 256;
 /// This many units are enough if the next level consists of leaves.
 const ENOUGH_ABOVE_LEAVES: usize = 8;
 /// The deepest level at which a bucket is split into units.
-const MAX_CUT_DEPTH: usize = 8;
+const MAX_SPLIT_DEPTH: usize = 8;
 
 /// A top-level bucket.
 #[derive(Clone, Debug)]
@@ -38,11 +38,11 @@ pub(crate) struct BucketTree {
 
 /// The top-level buckets, and the faults found in the root bucket that lists them.
 #[derive(Debug, Default)]
-pub(crate) struct Forest {
+pub(crate) struct RootBucket {
     pub(crate) buckets: Vec<BucketTree>,
     pub(crate) root: UnitTally,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
 }
 
 /// Rejects plain records, because the root bucket may contain only buckets.
@@ -54,8 +54,8 @@ impl Sink for OnlyBuckets {
     }
 }
 
-pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
-    let mut walker = Walker::new(ground, Mode::Verify);
+pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBucket {
+    let mut walker = Walker::new(context, Mode::Verify);
     let root = Unit {
         page: meta.root.root,
         from: None,
@@ -64,17 +64,17 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
         above: 0,
     };
     let tally = walker.walk("", 0, &root, &mut OnlyBuckets);
-    let mut forest = Forest {
+    let mut root_bucket = RootBucket {
         root: tally,
         lost: walker.lost,
-        ..Forest::default()
+        ..RootBucket::default()
     };
-    forest.faults.merge(walker.faults);
+    root_bucket.faults.merge(walker.faults);
     for (index, (raw_name, value, path)) in walker.nested.into_iter().enumerate() {
-        let name = show_key("", &raw_name);
+        let name = format_key("", &raw_name);
         let order = u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1);
         match BucketHeader::parse(&value) {
-            Some(header) => forest.buckets.push(BucketTree {
+            Some(header) => root_bucket.buckets.push(BucketTree {
                 inline: value
                     .get(BucketHeader::BYTES..)
                     .unwrap_or_default()
@@ -90,11 +90,11 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
                 let kind = FaultKind::BucketTooShort {
                     bytes: value.len() as u64,
                 };
-                let fault = Fault::new(kind, Some(page), ground.offset(page));
-                forest
+                let fault = Fault::new(kind, Some(page), context.offset(page));
+                root_bucket
                     .faults
                     .push(fault.at(place(&name, &path, None, None), vec![order]));
-                forest.lost.push(Lost {
+                root_bucket.lost.push(LostRange {
                     bucket: name,
                     page,
                     from: None,
@@ -103,7 +103,7 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
             }
         }
     }
-    forest
+    root_bucket
 }
 
 impl BucketTree {
@@ -128,10 +128,10 @@ impl BucketTree {
     }
 
     /// Chooses the depth at which to split the bucket into a suitable number of units.
-    pub(crate) fn cut_depth(&self, ground: &Ground<'_>) -> usize {
-        let mut window = Window::new(ground.source);
+    pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
+        let mut window = Window::new(context.source);
         let mut level = vec![self.root];
-        for depth in 0..MAX_CUT_DEPTH {
+        for depth in 0..MAX_SPLIT_DEPTH {
             if level.len() >= ENOUGH_UNITS {
                 return depth;
             }
@@ -139,7 +139,7 @@ impl BucketTree {
             let mut key_bytes = 0;
             for &page in &level {
                 // This level has a leaf or a damaged page.
-                let Some(children) = children(ground, &mut window, page) else {
+                let Some(children) = children(context, &mut window, page) else {
                     return depth;
                 };
                 key_bytes += children.iter().map(|child| child.0).sum::<u64>();
@@ -152,23 +152,27 @@ impl BucketTree {
                 return depth;
             };
             // The overhead of a unit exceeds the cost of walking one leaf.
-            let are_leaves = children(ground, &mut window, first).is_none();
+            let are_leaves = children(context, &mut window, first).is_none();
             if are_leaves && level.len() >= ENOUGH_ABOVE_LEAVES {
                 return depth;
             }
             level = next;
         }
-        MAX_CUT_DEPTH
+        MAX_SPLIT_DEPTH
     }
 }
 
 /// Returns the key length and page id of each child, or `None` for a leaf or a damaged page.
-fn children(ground: &Ground<'_>, window: &mut Window<'_>, page: u64) -> Option<Vec<(u64, u64)>> {
-    if page >= ground.file_pages.min(ground.high_water) {
+fn children(
+    context: &WalkContext<'_>,
+    window: &mut Window<'_>,
+    page: u64,
+) -> Option<Vec<(u64, u64)>> {
+    if page >= context.file_pages.min(context.high_water) {
         return None;
     }
-    let bytes = usize::try_from(ground.page_bytes).ok()?;
-    let offset = ground.offset(page);
+    let bytes = usize::try_from(context.page_bytes).ok()?;
+    let offset = context.offset(page);
     let header = PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)?;
     if header.kind() != PageKind::Branch || header.overflow != 0 {
         return None;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::ground::Ground;
-use crate::fault::{EtcdText, FaultKind, dies};
+use super::context::WalkContext;
+use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::Window;
 
@@ -10,7 +10,7 @@ const MAX_SCANNED: u64 = 262_144;
 
 /// A page whose header is valid, and that is in bounds and referenced only once.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Opened {
+pub(crate) struct OpenPage {
     pub(crate) header: PageHeader,
     pub(crate) offset: u64,
     /// The size of the page and its overflow pages, up to the first that is already in use.
@@ -22,88 +22,88 @@ pub(crate) struct Opened {
 pub(crate) struct PageFault {
     pub(crate) kind: FaultKind,
     pub(crate) page: u64,
-    pub(crate) says: Vec<EtcdText>,
+    pub(crate) messages: Vec<EtcdMessage>,
 }
 
 /// Validates the header of page `id`, marks the page as visited, and appends to `faults`. Returns
 /// `None` if the content cannot be read. `stack` returns the pages from the bucket's root to this
 /// one, and is called only for a fault.
 pub(crate) fn claim(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     window: &mut Window<'_>,
     id: u64,
     stack: &impl Fn() -> Vec<u64>,
     faults: &mut Vec<PageFault>,
-) -> Option<Opened> {
-    let mut fail = |kind, says| {
+) -> Option<OpenPage> {
+    let mut fail = |kind, messages| {
         faults.push(PageFault {
             kind,
             page: id,
-            says,
+            messages,
         });
         None
     };
-    let offset = ground.offset(id);
-    if id >= ground.high_water || id >= ground.file_pages {
-        let beyond = id >= ground.file_pages;
-        let says = if beyond {
-            EtcdText::far_page(id, ground.page_bytes)
+    let offset = context.offset(id);
+    if id >= context.high_water || id >= context.file_pages {
+        let beyond = id >= context.file_pages;
+        let messages = if beyond {
+            EtcdMessage::far_page(id, context.page_bytes)
         } else {
             header(window, offset)
                 .map(|h| {
-                    let claimed = ground.visited.get(h.id);
-                    dies::of_header(id, h, ground.high_water, claimed, &stack())
+                    let claimed = context.visited.get(h.id);
+                    panic_messages::of_header(id, h, context.high_water, claimed, &stack())
                 })
                 .unwrap_or_default()
         };
-        return if id >= ground.high_water {
+        return if id >= context.high_water {
             fail(
                 FaultKind::AboveHighWater {
-                    high_water: ground.high_water,
+                    high_water: context.high_water,
                 },
-                says,
+                messages,
             )
         } else {
             fail(
                 FaultKind::BeyondFile {
-                    file_pages: ground.file_pages,
+                    file_pages: context.file_pages,
                 },
-                says,
+                messages,
             )
         };
     }
     // Read the whole page, because the caller needs it next.
-    let page_bytes = usize::try_from(ground.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
+    let page_bytes = usize::try_from(context.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
     let head = match window.read(offset, page_bytes) {
         Ok(bytes) => PageHeader::parse(bytes),
         Err(error) => {
-            ground.visited.set(id);
+            context.visited.set(id);
             let kind = FaultKind::Unreadable {
                 error: error.to_string(),
             };
-            return fail(kind, EtcdText::beyond_file());
+            return fail(kind, EtcdMessage::beyond_file());
         }
     };
     let head = head?;
-    let says = || {
-        dies::of_header(
+    let messages = || {
+        panic_messages::of_header(
             id,
             head,
-            ground.high_water,
-            head.id != id && ground.visited.get(head.id),
+            context.high_water,
+            head.id != id && context.visited.get(head.id),
             &stack(),
         )
     };
-    if ground.is_reserved(id) {
-        return fail(FaultKind::ReservedPage, says());
+    if context.is_reserved(id) {
+        return fail(FaultKind::ReservedPage, messages());
     }
-    if !ground.visited.set(id) {
+    if !context.visited.set(id) {
         let stack = stack();
         // The stack ends with this page, so a second occurrence is a cycle.
         let cycle = stack.iter().filter(|&&page| page == id).count() > 1;
         return fail(
             FaultKind::MultipleReferences { cycle },
-            dies::multiple_references(id, &stack),
+            panic_messages::multiple_references(id, &stack),
         );
     }
     if head.id != id {
@@ -115,64 +115,68 @@ pub(crate) fn claim(
         } else {
             FaultKind::WrongPageId { found: head.id }
         };
-        return fail(kind, says());
+        return fail(kind, messages());
     }
     if !matches!(head.kind(), PageKind::Branch | PageKind::Leaf) {
-        return fail(FaultKind::WrongPageType { flags: head.flags }, says());
+        return fail(FaultKind::WrongPageType { flags: head.flags }, messages());
     }
     let pages = u64::from(head.overflow) + 1;
     let end = id + pages;
-    if end > ground.high_water || end > ground.file_pages {
+    if end > context.high_water || end > context.file_pages {
         // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
         // use, either now or when its walk reaches that page.
         let looked_through = end.min(id + MAX_SCANNED);
-        let taken = ground.visited.first_set(id + 1, looked_through);
-        let says = taken.map_or_else(
-            || EtcdText::both("multiple references"),
-            |page| dies::multiple_references(page, &stack()),
+        let taken = context.visited.first_set(id + 1, looked_through);
+        let messages = taken.map_or_else(
+            || EtcdMessage::both("multiple references"),
+            |page| panic_messages::multiple_references(page, &stack()),
         );
         let kind = FaultKind::OverflowOutOfBounds {
             overflow: head.overflow,
-            high_water: ground.high_water,
+            high_water: context.high_water,
         };
-        return fail(kind, says);
+        return fail(kind, messages);
     }
     // Like bbolt, stop at the first page that is already in use. Continuing would read the same
     // pages again for every page that claims them.
-    let taken = (id + 1..end).find(|&page| ground.is_reserved(page) || !ground.visited.set(page));
+    let taken = (id + 1..end).find(|&page| context.is_reserved(page) || !context.visited.set(page));
     if let Some(page) = taken {
         faults.push(PageFault {
             kind: FaultKind::MultipleReferences { cycle: false },
             page,
-            says: dies::multiple_references(page, &stack()),
+            messages: panic_messages::multiple_references(page, &stack()),
         });
     }
-    Some(Opened {
+    Some(OpenPage {
         header: head,
         offset,
-        bytes: (taken.unwrap_or(end) - id) * ground.page_bytes,
+        bytes: (taken.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
 /// Opens a page that an earlier walk has checked. Each page opens only once per walk, because a
 /// damaged tree may have a cycle.
-pub(crate) fn reopen(ground: &Ground<'_>, window: &mut Window<'_>, id: u64) -> Option<Opened> {
-    let offset = ground.offset(id);
-    let page_bytes = usize::try_from(ground.page_bytes).ok()?;
+pub(crate) fn reopen(
+    context: &WalkContext<'_>,
+    window: &mut Window<'_>,
+    id: u64,
+) -> Option<OpenPage> {
+    let offset = context.offset(id);
+    let page_bytes = usize::try_from(context.page_bytes).ok()?;
     let head = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
     let end = id.checked_add(u64::from(head.overflow) + 1)?;
     let fits = head.id == id
         && matches!(head.kind(), PageKind::Branch | PageKind::Leaf)
-        && end <= ground.file_pages.min(ground.high_water)
-        && ground.again.set(id);
+        && end <= context.file_pages.min(context.high_water)
+        && context.revisited.set(id);
     if !fits {
         return None;
     }
-    let taken = (id + 1..end).find(|&page| !ground.again.set(page));
-    Some(Opened {
+    let taken = (id + 1..end).find(|&page| !context.revisited.set(page));
+    Some(OpenPage {
         header: head,
         offset,
-        bytes: (taken.unwrap_or(end) - id) * ground.page_bytes,
+        bytes: (taken.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 

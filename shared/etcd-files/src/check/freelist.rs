@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::bitmap::Bitmap;
-use super::ground::Ground;
-use crate::fault::{EtcdText, Fault, FaultKind, FaultLog};
+use super::context::WalkContext;
+use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, type_text, u64_at};
 use crate::window::Window;
 
@@ -13,19 +13,19 @@ const BATCH: u64 = 8192;
 
 /// Checks a stored free list against the pages in use, and returns its length. etcd does not store
 /// one on Linux.
-pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Option<u64> {
-    let page = ground.freelist?;
-    let offset = ground.offset(page);
-    let mut broken = |why: String, says| {
+pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -> Option<u64> {
+    let page = context.freelist?;
+    let offset = context.offset(page);
+    let mut broken = |why: String, messages| {
         let fault = Fault::new(FaultKind::FreelistBroken { why }, Some(page), offset);
-        faults.push(fault.says(says));
+        faults.push(fault.with_messages(messages));
         None
     };
-    let mut window = Window::new(ground.source);
-    if page < 2 || page >= ground.high_water.min(ground.file_pages) {
+    let mut window = Window::new(context.source);
+    if page < 2 || page >= context.high_water.min(context.file_pages) {
         return broken(
             "its page lies outside the file".to_owned(),
-            EtcdText::beyond_file(),
+            EtcdMessage::beyond_file(),
         );
     }
     let header = match window
@@ -34,16 +34,19 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
     {
         Ok(Some(header)) => header,
         Ok(None) => return None,
-        Err(error) => return broken(error.to_string(), EtcdText::beyond_file()),
+        Err(error) => return broken(error.to_string(), EtcdMessage::beyond_file()),
     };
     if header.kind() != PageKind::Freelist {
         let kind = type_text(header.flags);
         let text = format!("invalid freelist page: {}, page type is {kind}", header.id);
-        return broken(format!("its page is of type {kind}"), EtcdText::both(&text));
+        return broken(
+            format!("its page is of type {kind}"),
+            EtcdMessage::both(&text),
+        );
     }
     let pages = u64::from(header.overflow) + 1;
     let room = pages
-        .saturating_mul(ground.page_bytes)
+        .saturating_mul(context.page_bytes)
         .saturating_sub(PAGE_HEADER_BYTES as u64);
     let (first, count) = if header.count == COUNT_FOLLOWS {
         let counted = window.read(offset + PAGE_HEADER_BYTES as u64, 8).ok();
@@ -56,7 +59,7 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
     } else {
         (0, u64::from(header.count))
     };
-    let in_file = page + pages <= ground.file_pages.min(ground.high_water);
+    let in_file = page + pages <= context.file_pages.min(context.high_water);
     if !in_file || count.saturating_add(first) > room / 8 {
         return broken(
             format!("it claims {count} pages, more than it can hold"),
@@ -64,16 +67,16 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
         );
     }
     for own in page..page + pages {
-        if !ground.visited.set(own) {
+        if !context.visited.set(own) {
             let kind = FaultKind::MultipleReferences { cycle: false };
             if faults.is_full() {
                 faults.count(&kind);
             } else {
-                faults.push(Fault::new(kind, Some(own), ground.offset(own)));
+                faults.push(Fault::new(kind, Some(own), context.offset(own)));
             }
         }
     }
-    let freed = Bitmap::new(ground.high_water.min(ground.file_pages));
+    let freed = Bitmap::new(context.high_water.min(context.file_pages));
     let mut at = offset + PAGE_HEADER_BYTES as u64 + first * 8;
     let mut left = count;
     while left > 0 {
@@ -83,13 +86,13 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
         };
         for entry in bytes.chunks_exact(8) {
             let id = u64_at(entry, 0).unwrap_or(0);
-            let fault = if id < 2 || id >= ground.high_water {
+            let fault = if id < 2 || id >= context.high_water {
                 Some(FaultKind::FreelistBroken {
                     why: format!("it lists page {id}"),
                 })
-            } else if ground.visited.get(id) {
+            } else if context.visited.get(id) {
                 Some(FaultKind::ReachableFreed)
-            } else if id < ground.file_pages && !freed.set(id) {
+            } else if id < context.file_pages && !freed.set(id) {
                 Some(FaultKind::DoubleFreed)
             } else {
                 None
@@ -97,17 +100,17 @@ pub(crate) fn check_freelist(ground: &Ground<'_>, faults: &mut FaultLog) -> Opti
             match fault {
                 // The number of faults is limited only by the file's size.
                 Some(kind) if faults.is_full() => faults.count(&kind),
-                Some(kind) => faults.push(Fault::new(kind, Some(id), ground.offset(id))),
+                Some(kind) => faults.push(Fault::new(kind, Some(id), context.offset(id))),
                 None => {}
             }
         }
         at += batch * 8;
         left -= batch;
     }
-    let used = ground.visited.count() + freed.count() + 2;
-    let leaked = ground
+    let used = context.visited.count() + freed.count() + 2;
+    let leaked = context
         .high_water
-        .min(ground.file_pages)
+        .min(context.file_pages)
         .saturating_sub(used);
     if leaked > 0 {
         faults.push(Fault::new(FaultKind::Leaked { pages: leaked }, None, 0));

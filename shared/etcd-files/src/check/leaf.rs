@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::unit::UnitTally;
-use crate::fault::{EtcdText, FaultKind, MAX_TOLD, dies};
+use crate::fault::{EtcdMessage, FaultKind, MAX_LISTED, panic_messages};
 use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element};
 
 /// The largest leaf, including overflow, that is read at once. Larger leaves are read in pieces.
-pub(crate) const WHOLE_BYTES: u64 = 2 * 1024 * 1024;
+pub(crate) const MAX_BUFFERED_BYTES: u64 = 2 * 1024 * 1024;
 /// The size of the first piece of a large value.
 pub(crate) const HEAD_BYTES: usize = 64 * 1024;
 /// The size of each later piece.
@@ -34,9 +34,9 @@ pub(crate) trait Sink: Send {
 
 /// Ignores the records, for callers that need only the walker's tally.
 #[derive(Debug, Default)]
-pub(crate) struct CountingSink;
+pub(crate) struct DiscardSink;
 
-impl Sink for CountingSink {
+impl Sink for DiscardSink {
     fn record(&mut self, _key: &[u8], _head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
         None
     }
@@ -72,7 +72,7 @@ pub(crate) fn order_fault(
 /// The faults and nested buckets in one leaf.
 #[derive(Default)]
 pub(crate) struct LeafFindings {
-    pub(crate) faults: Vec<(u16, FaultKind, Vec<EtcdText>)>,
+    pub(crate) faults: Vec<(u16, FaultKind, Vec<EtcdMessage>)>,
     /// The element index, name and value of each bucket. Values are truncated to [`HEAD_BYTES`].
     pub(crate) buckets: Vec<(u16, Vec<u8>, Vec<u8>)>,
 }
@@ -82,15 +82,15 @@ impl LeafFindings {
         &mut self,
         index: u16,
         kind: FaultKind,
-        says: impl FnOnce(&FaultKind) -> Vec<EtcdText>,
+        messages: impl FnOnce(&FaultKind) -> Vec<EtcdMessage>,
     ) {
         // Faults beyond the limit are only counted, so they need no messages.
-        let says = if self.faults.len() < MAX_TOLD {
-            says(&kind)
+        let messages = if self.faults.len() < MAX_LISTED {
+            messages(&kind)
         } else {
             Vec::new()
         };
-        self.faults.push((index, kind, says));
+        self.faults.push((index, kind, messages));
     }
 }
 
@@ -115,7 +115,11 @@ pub(crate) fn leaf_records(
         let inside = element.key_at >= table_end && element.key_bytes <= MAX_KEY_BYTES;
         let record = element.record(page).filter(|_| inside);
         let Some(record) = record else {
-            found.fault(index, out_of_bounds(index, element, page_bytes), says_of);
+            found.fault(
+                index,
+                out_of_bounds(index, element, page_bytes),
+                element_messages,
+            );
             continue;
         };
         // Reject overlapping records, with which a small page could cause unbounded work.
@@ -132,8 +136,8 @@ pub(crate) fn leaf_records(
         if verify {
             if let Some(kind) = order_fault(index, key, previous, from, to) {
                 found.fault(index, kind, |kind| {
-                    let says = dies::key_order(kind, PageKind::Leaf, id, key);
-                    says.into_iter().collect()
+                    let messages = panic_messages::key_order(kind, PageKind::Leaf, id, key);
+                    messages.into_iter().collect()
                 });
             }
             tally.crc = crc32c::crc32c_append(tally.crc, record);
@@ -146,7 +150,7 @@ pub(crate) fn leaf_records(
             }
         } else {
             if let Some(kind) = sink.record(key, value, u64::from(element.value_bytes)) {
-                found.fault(index, kind, says_of);
+                found.fault(index, kind, element_messages);
             }
             sink.done(tally.crc, tally.key_bytes + tally.value_bytes);
         }
@@ -156,7 +160,11 @@ pub(crate) fn leaf_records(
         && found.faults.is_empty()
         && let Some(index) = misplaced_element(page, count)
     {
-        found.fault(index, FaultKind::PageLayout { index, count }, says_of);
+        found.fault(
+            index,
+            FaultKind::PageLayout { index, count },
+            element_messages,
+        );
     }
     found
 }
@@ -171,22 +179,22 @@ pub(crate) fn out_of_bounds(index: u16, element: LeafElement, page_bytes: u64) -
 }
 
 /// Predicts etcd's messages for an invalid element.
-pub(crate) fn says_of(kind: &FaultKind) -> Vec<EtcdText> {
+pub(crate) fn element_messages(kind: &FaultKind) -> Vec<EtcdMessage> {
     let undecodable = [
         "failed to unmarshal mvccpb.KeyValue",
         "cannot unmarshal event",
     ];
     match kind {
-        FaultKind::NotAKeyValue => EtcdText::any_of(&undecodable),
-        FaultKind::ElementOutOfBounds { .. } => EtcdText::any_of(&[
+        FaultKind::NotAKeyValue => EtcdMessage::any_of(&undecodable),
+        FaultKind::ElementOutOfBounds { .. } => EtcdMessage::any_of(&[
             "unexpected fault address",
             "slice bounds out of range",
             "failed to unmarshal mvccpb.KeyValue",
             "cannot unmarshal event",
         ]),
-        FaultKind::NotABucket => EtcdText::both("incompatible value"),
+        FaultKind::NotABucket => EtcdMessage::both("incompatible value"),
         FaultKind::BadMetaValue { bytes, .. } if *bytes < 8 => {
-            EtcdText::both(&format!("index out of range [7] with length {bytes}"))
+            EtcdMessage::both(&format!("index out of range [7] with length {bytes}"))
         }
         _ => Vec::new(),
     }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::branch::{MAX_BRANCH_BYTES, branch_keys};
-use super::claim::{Opened, PageFault, claim, reopen};
-use super::cut_page::says_of_cut_page;
-use super::ground::{Ground, Lost, place};
+use super::claim::{OpenPage, PageFault, claim, reopen};
+use super::context::{LostRange, WalkContext, place};
 use super::leaf::{
-    CountingSink, HEAD_BYTES, MAX_BUCKETS, MAX_KEY_BYTES, PIECE_BYTES, Sink, WHOLE_BYTES,
-    leaf_records, order_fault, out_of_bounds, says_of,
+    DiscardSink, HEAD_BYTES, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES, Sink,
+    element_messages, leaf_records, order_fault, out_of_bounds,
 };
+use super::truncated_page::truncated_page_messages;
 use super::unit::{Unit, UnitTally};
 use crate::Progress;
-use crate::fault::{EtcdText, Fault, FaultKind, FaultLog, Step, dies};
+use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog, Step, panic_messages};
 use crate::layout::{
     BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, is_blank,
     misplaced_element, packed_end, type_text,
@@ -32,22 +32,22 @@ pub(crate) enum Mode {
 
 /// Walks subtrees on one thread.
 pub(crate) struct Walker<'g, 'a> {
-    ground: &'g Ground<'a>,
+    context: &'g WalkContext<'a>,
     window: Window<'a>,
     mode: Mode,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
     /// The name, value and path of each bucket within the walked bucket.
     pub(crate) nested: Vec<(Vec<u8>, Vec<u8>, Vec<Step>)>,
     bucket: String,
     bucket_order: u32,
     above: usize,
     tally: UnitTally,
-    cut: Option<Cut>,
+    split: Option<Split>,
 }
 
 /// Collects the pages at `depth` as units instead of walking them.
-pub(crate) struct Cut {
+pub(crate) struct Split {
     pub(crate) depth: usize,
     pub(crate) units: Vec<Unit>,
 }
@@ -60,10 +60,10 @@ struct Range<'k> {
 }
 
 impl<'g, 'a> Walker<'g, 'a> {
-    pub(crate) fn new(ground: &'g Ground<'a>, mode: Mode) -> Self {
+    pub(crate) fn new(context: &'g WalkContext<'a>, mode: Mode) -> Self {
         Self {
-            ground,
-            window: Window::new(ground.source),
+            context,
+            window: Window::new(context.source),
             mode,
             faults: FaultLog::default(),
             lost: Vec::new(),
@@ -72,25 +72,28 @@ impl<'g, 'a> Walker<'g, 'a> {
             bucket_order: 0,
             above: 0,
             tally: UnitTally::default(),
-            cut: None,
+            split: None,
         }
     }
 
     /// Walks the pages above `depth`, and returns those at `depth` as units.
-    pub(crate) fn cut(
+    pub(crate) fn split(
         &mut self,
         name: &str,
         order: u32,
         root: &Unit,
         depth: usize,
     ) -> (Vec<Unit>, UnitTally) {
-        self.cut = Some(Cut {
+        self.split = Some(Split {
             depth,
             units: Vec::new(),
         });
-        let tally = self.walk(name, order, root, &mut CountingSink);
+        let tally = self.walk(name, order, root, &mut DiscardSink);
         (
-            self.cut.take().map(|cut| cut.units).unwrap_or_default(),
+            self.split
+                .take()
+                .map(|split| split.units)
+                .unwrap_or_default(),
             tally,
         )
     }
@@ -115,8 +118,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             to: unit.to.as_deref(),
         };
         self.page(unit.page, range, &mut path, 0, sink);
-        let bytes = self.tally.pages().saturating_mul(self.ground.page_bytes);
-        (self.ground.progress)(Progress::Bytes(bytes));
+        let bytes = self.tally.pages().saturating_mul(self.context.page_bytes);
+        (self.context.progress)(Progress::Bytes(bytes));
         self.tally
     }
 
@@ -128,10 +131,10 @@ impl<'g, 'a> Walker<'g, 'a> {
         depth: usize,
         sink: &mut dyn Sink,
     ) {
-        if let Some(cut) = &mut self.cut
-            && cut.depth == depth
+        if let Some(split) = &mut self.split
+            && split.depth == depth
         {
-            cut.units.push(Unit {
+            split.units.push(Unit {
                 page: id,
                 from: range.from.map(Box::from),
                 to: range.to.map(Box::from),
@@ -144,13 +147,13 @@ impl<'g, 'a> Walker<'g, 'a> {
             return;
         };
         self.tally.depth = self.tally.depth.max(depth as u64);
-        self.tally.overflow_pages += (opened.bytes / self.ground.page_bytes).saturating_sub(1);
+        self.tally.overflow_pages += (opened.bytes / self.context.page_bytes).saturating_sub(1);
         if opened.header.kind() == PageKind::Branch {
             self.tally.branch_pages += 1;
             self.branch(id, opened, range, path, depth, sink);
         } else {
             self.tally.leaf_pages += 1;
-            if opened.bytes <= WHOLE_BYTES {
+            if opened.bytes <= MAX_BUFFERED_BYTES {
                 self.leaf(id, opened, range, path, sink);
             } else {
                 self.large_leaf(id, opened, range, path, sink);
@@ -159,55 +162,56 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Opens a page and reports the faults of its header.
-    fn open(&mut self, id: u64, range: Range<'_>, path: &[Step]) -> Option<Opened> {
+    fn open(&mut self, id: u64, range: Range<'_>, path: &[Step]) -> Option<OpenPage> {
         if self.mode == Mode::Reread {
-            return reopen(self.ground, &mut self.window, id);
+            return reopen(self.context, &mut self.window, id);
         }
         let mut found = Vec::new();
         let above = self.above;
         let stack = || -> Vec<u64> {
             let pages = path.iter().skip(above).map(|step| step.page);
-            pages.chain(std::iter::once(id)).collect()
+            pages.checker(std::iter::once(id)).collect()
         };
-        let opened = claim(self.ground, &mut self.window, id, &stack, &mut found);
+        let opened = claim(self.context, &mut self.window, id, &stack, &mut found);
         for PageFault {
             kind,
             page,
-            mut says,
+            mut messages,
         } in found
         {
-            if self.is_cut(id) && matches!(kind, FaultKind::BeyondFile { .. }) {
-                says = says_of_cut_page(self.ground, id, (range.from, range.to), &stack());
+            if self.is_truncated(id) && matches!(kind, FaultKind::BeyondFile { .. }) {
+                messages =
+                    truncated_page_messages(self.context, id, (range.from, range.to), &stack());
             }
-            self.tell(kind, page, says, range, path, None);
+            self.report_fault(kind, page, messages, range, path, None);
         }
         if opened.is_none() {
-            self.lose(id, range);
+            self.mark_lost(id, range);
         }
         opened
     }
 
     /// Whether the file ends within this page.
-    fn is_cut(&self, id: u64) -> bool {
-        let ground = self.ground;
-        id == ground.file_pages && ground.source.len() > ground.offset(id)
+    fn is_truncated(&self, id: u64) -> bool {
+        let context = self.context;
+        id == context.file_pages && context.source.len() > context.offset(id)
     }
 
     fn branch(
         &mut self,
         id: u64,
-        opened: Opened,
+        opened: OpenPage,
         range: Range<'_>,
         path: &mut Vec<Step>,
         depth: usize,
         sink: &mut dyn Sink,
     ) {
         if depth >= MAX_DEPTH {
-            self.tell(FaultKind::TooDeep, id, Vec::new(), range, path, None);
-            self.lose(id, range);
+            self.report_fault(FaultKind::TooDeep, id, Vec::new(), range, path, None);
+            self.mark_lost(id, range);
             return;
         }
-        let opened = Opened {
+        let opened = OpenPage {
             bytes: opened.bytes.min(MAX_BRANCH_BYTES),
             ..opened
         };
@@ -216,12 +220,12 @@ impl<'g, 'a> Walker<'g, 'a> {
             Ok(bytes) => bytes.to_vec(),
             Err(error) => return self.unreadable(id, &error, range, path),
         };
-        let fits = self.fitting(id, opened, BranchElement::BYTES, range, path);
+        let fits = self.elements_that_fit(id, opened, BranchElement::BYTES, range, path);
         if fits == 0 {
             // Newer bbolt versions treat this as an empty tree.
-            let says = vec![EtcdText::old("index out of range [0] with length 0")];
-            self.tell(FaultKind::EmptyBranch, id, says, range, path, None);
-            self.lose(id, range);
+            let messages = vec![EtcdMessage::old("index out of range [0] with length 0")];
+            self.report_fault(FaultKind::EmptyBranch, id, messages, range, path, None);
+            self.mark_lost(id, range);
         }
         let keys = branch_keys(&page, fits);
         if fits > 0
@@ -247,12 +251,13 @@ impl<'g, 'a> Walker<'g, 'a> {
                 };
                 if let Some(kind) = fault {
                     let child = element.child;
-                    let says =
-                        key.and_then(|key| dies::key_order(&kind, PageKind::Branch, child, key));
-                    self.tell(
+                    let messages = key.and_then(|key| {
+                        panic_messages::key_order(&kind, PageKind::Branch, child, key)
+                    });
+                    self.report_fault(
                         kind,
                         id,
-                        says.into_iter().collect(),
+                        messages.into_iter().collect(),
                         range,
                         path,
                         Some(index),
@@ -282,12 +287,12 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn leaf(
         &mut self,
         id: u64,
-        opened: Opened,
+        opened: OpenPage,
         range: Range<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.fitting(id, opened, LeafElement::BYTES, range, path);
+        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, range, path);
         let wanted = usize::try_from(opened.bytes).unwrap_or(0);
         let page = match self.window.read(opened.offset, wanted) {
             Ok(page) => page,
@@ -303,17 +308,17 @@ impl<'g, 'a> Walker<'g, 'a> {
             sink,
         );
         for (index, name, value) in found.buckets {
-            if !self.nest((name, value), id, range, path, index) {
+            if !self.add_nested_bucket((name, value), id, range, path, index) {
                 break;
             }
         }
-        for (index, kind, says) in found.faults {
-            self.element_fault(kind, says, id, range, path, index);
+        for (index, kind, messages) in found.faults {
+            self.element_fault(kind, messages, id, range, path, index);
         }
     }
 
     /// Records a nested bucket. Returns false if there are too many.
-    fn nest(
+    fn add_nested_bucket(
         &mut self,
         (name, value): (Vec<u8>, Vec<u8>),
         id: u64,
@@ -330,7 +335,11 @@ impl<'g, 'a> Walker<'g, 'a> {
             page: id,
             element: u32::from(index),
         };
-        let way = path.iter().copied().chain(std::iter::once(step)).collect();
+        let way = path
+            .iter()
+            .copied()
+            .checker(std::iter::once(step))
+            .collect();
         self.nested.push((name, value, way));
         true
     }
@@ -357,8 +366,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             let kind = FaultKind::InlineBucketBroken {
                 why: why.to_owned(),
             };
-            self.tell(kind, id, Vec::new(), open, way, None);
-            self.lose(id, open);
+            self.report_fault(kind, id, Vec::new(), open, way, None);
+            self.mark_lost(id, open);
         };
         let Some(header) = PageHeader::parse(page) else {
             broken("it ends within its page header");
@@ -371,15 +380,15 @@ impl<'g, 'a> Walker<'g, 'a> {
             ));
             return self.tally;
         }
-        let opened = Opened {
+        let opened = OpenPage {
             header,
-            offset: self.ground.offset(id),
+            offset: self.context.offset(id),
             bytes: page.len() as u64,
         };
-        let fits = self.fitting(id, opened, LeafElement::BYTES, open, way);
+        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, open, way);
         let found = leaf_records((id, page), fits, (None, None), true, &mut self.tally, sink);
-        for (index, kind, says) in found.faults {
-            self.element_fault(kind, says, id, open, way, index);
+        for (index, kind, messages) in found.faults {
+            self.element_fault(kind, messages, id, open, way, index);
         }
         self.tally
     }
@@ -388,12 +397,12 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn large_leaf(
         &mut self,
         id: u64,
-        opened: Opened,
+        opened: OpenPage,
         range: Range<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.fitting(id, opened, LeafElement::BYTES, range, path);
+        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, range, path);
         let table_bytes = PAGE_HEADER_BYTES + usize::from(fits) * LeafElement::BYTES;
         let table = match self.window.read(opened.offset, table_bytes) {
             Ok(bytes) => bytes.to_vec(),
@@ -410,7 +419,14 @@ impl<'g, 'a> Walker<'g, 'a> {
                 || element.key_bytes > MAX_KEY_BYTES;
             if outside {
                 let kind = out_of_bounds(index, element, opened.bytes);
-                self.element_fault(kind.clone(), says_of(&kind), id, range, path, index);
+                self.element_fault(
+                    kind.clone(),
+                    element_messages(&kind),
+                    id,
+                    range,
+                    path,
+                    index,
+                );
                 continue;
             }
             let Some(left) = room.checked_sub(element.bytes()) else {
@@ -427,9 +443,9 @@ impl<'g, 'a> Walker<'g, 'a> {
             if self.mode == Mode::Verify {
                 let fault = order_fault(index, &key, previous.as_deref(), range.from, range.to);
                 if let Some(kind) = fault {
-                    let says = dies::key_order(&kind, PageKind::Leaf, id, &key);
-                    let says = says.into_iter().collect();
-                    self.element_fault(kind, says, id, range, path, index);
+                    let messages = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
+                    let messages = messages.into_iter().collect();
+                    self.element_fault(kind, messages, id, range, path, index);
                 }
                 self.tally.crc = crc32c::crc32c_append(self.tally.crc, &key);
             }
@@ -445,7 +461,9 @@ impl<'g, 'a> Walker<'g, 'a> {
                     Err(error) => return self.unreadable(id, &error, range, path),
                 };
                 let found = (key.clone(), head);
-                if self.mode == Mode::Verify && !self.nest(found, id, range, path, index) {
+                if self.mode == Mode::Verify
+                    && !self.add_nested_bucket(found, id, range, path, index)
+                {
                     return;
                 }
                 previous = Some(key);
@@ -465,8 +483,8 @@ impl<'g, 'a> Walker<'g, 'a> {
                     sink.rest(piece);
                 }
                 if let Some(kind) = fault {
-                    let says = says_of(&kind);
-                    self.element_fault(kind, says, id, range, path, index);
+                    let messages = element_messages(&kind);
+                    self.element_fault(kind, messages, id, range, path, index);
                 }
                 is_head = false;
                 at += piece_bytes as u64;
@@ -480,7 +498,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             previous = Some(key);
         }
         let misplaced = packed_end(&table, fits).map_or_else(Some, |end| {
-            let bytes = opened.bytes.checked_sub(end)?.min(WHOLE_BYTES) as usize;
+            let bytes = opened.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
             let padding = self.window.read(opened.offset + end, bytes).ok()?;
             (!is_blank(padding)).then_some(fits)
         });
@@ -491,10 +509,10 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Returns how many of the header's elements fit in the page, and reports any excess.
-    fn fitting(
+    fn elements_that_fit(
         &mut self,
         id: u64,
-        opened: Opened,
+        opened: OpenPage,
         element_bytes: usize,
         range: Range<'_>,
         path: &[Step],
@@ -503,10 +521,10 @@ impl<'g, 'a> Walker<'g, 'a> {
         let count = opened.header.count;
         let fits = u16::try_from(room).unwrap_or(u16::MAX).min(count);
         if fits < count {
-            self.tell(
+            self.report_fault(
                 FaultKind::ElementsOutOfPage { count, fits },
                 id,
-                EtcdText::any_of(&["unexpected fault address", "out of range"]),
+                EtcdMessage::any_of(&["unexpected fault address", "out of range"]),
                 range,
                 path,
                 None,
@@ -518,7 +536,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn element_fault(
         &mut self,
         kind: FaultKind,
-        says: Vec<EtcdText>,
+        messages: Vec<EtcdMessage>,
         id: u64,
         range: Range<'_>,
         path: &[Step],
@@ -528,27 +546,27 @@ impl<'g, 'a> Walker<'g, 'a> {
             kind,
             FaultKind::ElementOutOfBounds { .. } | FaultKind::PageLayout { .. }
         ) {
-            self.lose(id, range);
+            self.mark_lost(id, range);
         }
-        self.tell(kind, id, says, range, path, Some(index));
+        self.report_fault(kind, id, messages, range, path, Some(index));
     }
 
     fn unreadable(&mut self, id: u64, error: &std::io::Error, range: Range<'_>, path: &[Step]) {
         let kind = FaultKind::Unreadable {
             error: error.to_string(),
         };
-        self.tell(kind, id, EtcdText::beyond_file(), range, path, None);
-        self.lose(id, range);
+        self.report_fault(kind, id, EtcdMessage::beyond_file(), range, path, None);
+        self.mark_lost(id, range);
     }
 
-    fn lose(&mut self, page: u64, range: Range<'_>) {
+    fn mark_lost(&mut self, page: u64, range: Range<'_>) {
         // Record a page only once, even if many of its elements are damaged.
-        let is_told = self.lost.last().is_some_and(|lost| {
+        let is_reported = self.lost.last().is_some_and(|lost| {
             let held = (lost.from.as_deref(), lost.to.as_deref());
             lost.page == page && lost.bucket == self.bucket && held == (range.from, range.to)
         });
-        if self.mode == Mode::Verify && !is_told && self.lost.len() < MAX_LOST {
-            self.lost.push(Lost {
+        if self.mode == Mode::Verify && !is_reported && self.lost.len() < MAX_LOST {
+            self.lost.push(LostRange {
                 bucket: self.bucket.clone(),
                 page,
                 from: range.from.map(Box::from),
@@ -557,11 +575,11 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    fn tell(
+    fn report_fault(
         &mut self,
         kind: FaultKind,
         page: u64,
-        says: Vec<EtcdText>,
+        messages: Vec<EtcdMessage>,
         range: Range<'_>,
         path: &[Step],
         element: Option<u16>,
@@ -577,7 +595,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         order.extend(path.iter().skip(self.above).map(|step| step.element));
         order.extend(element.map(u32::from));
         let place = place(&self.bucket, path, range.from, range.to);
-        let fault = Fault::new(kind, Some(page), self.ground.offset(page));
-        self.faults.push(fault.at(place, order).says(says));
+        let fault = Fault::new(kind, Some(page), self.context.offset(page));
+        self.faults
+            .push(fault.at(place, order).with_messages(messages));
     }
 }

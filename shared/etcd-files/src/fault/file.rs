@@ -291,7 +291,7 @@ impl FileFault {
     }
 
     #[must_use]
-    pub(crate) fn says(mut self, texts: &[&str]) -> Self {
+    pub(crate) fn with_messages(mut self, texts: &[&str]) -> Self {
         self.etcd_says = texts.iter().map(|text| (*text).to_owned()).collect();
         self
     }

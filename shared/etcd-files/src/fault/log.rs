@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::dies::EtcdText;
 use super::kind::{FaultKind, Severity};
+use super::panic_messages::EtcdMessage;
 
 /// Faults beyond this number are counted but not listed.
-pub(crate) const MAX_TOLD: usize = 1000;
+pub(crate) const MAX_LISTED: usize = 1000;
 
 /// One step of a path through the tree: a page, and the index of the element that was followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -50,7 +50,7 @@ pub struct Fault {
     pub place: Place,
     /// etcd's predicted messages for each bbolt version. Empty if etcd does not notice the fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub etcd_says: Vec<EtcdText>,
+    pub etcd_says: Vec<EtcdMessage>,
     /// The sort key that gives the order of etcd's walk.
     #[serde(skip)]
     pub(crate) order: Vec<u32>,
@@ -83,7 +83,7 @@ impl Fault {
     }
 
     #[must_use]
-    pub(crate) fn says(mut self, texts: Vec<EtcdText>) -> Self {
+    pub(crate) fn with_messages(mut self, texts: Vec<EtcdMessage>) -> Self {
         self.etcd_says = texts;
         self
     }
@@ -92,7 +92,7 @@ impl Fault {
 /// Collects faults in bounded memory.
 #[derive(Debug, Default)]
 pub(crate) struct FaultLog {
-    told: Vec<Fault>,
+    listed: Vec<Fault>,
     counts: BTreeMap<&'static str, u64>,
     worst: Option<Severity>,
 }
@@ -101,13 +101,13 @@ impl FaultLog {
     pub(crate) fn push(&mut self, fault: Fault) {
         self.count(&fault.kind);
         if !self.is_full() {
-            self.told.push(fault);
+            self.listed.push(fault);
         }
     }
 
     /// Returns whether further faults are only counted.
     pub(crate) fn is_full(&self) -> bool {
-        self.told.len() >= MAX_TOLD
+        self.listed.len() >= MAX_LISTED
     }
 
     /// Counts a fault without listing it.
@@ -121,9 +121,9 @@ impl FaultLog {
             *self.counts.entry(name).or_default() += count;
         }
         self.worst = self.worst.max(other.worst);
-        self.told.extend(other.told);
-        self.told.sort_by(|a, b| a.order.cmp(&b.order));
-        self.told.truncate(MAX_TOLD);
+        self.listed.extend(other.listed);
+        self.listed.sort_by(|a, b| a.order.cmp(&b.order));
+        self.listed.truncate(MAX_LISTED);
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -140,7 +140,7 @@ impl FaultLog {
 
     /// The faults in etcd's walking order.
     pub(crate) fn into_faults(mut self) -> Vec<Fault> {
-        self.told.sort_by(|a, b| a.order.cmp(&b.order));
-        self.told
+        self.listed.sort_by(|a, b| a.order.cmp(&b.order));
+        self.listed
     }
 }

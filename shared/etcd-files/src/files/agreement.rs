@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::fault::{FileFault, FileFaultKind};
-use crate::raftsnap::RaftSnapshot;
+use crate::raft_snapshot::RaftSnapshot;
 use crate::report::DbReport;
 use crate::wal::WalReport;
 
 /// The results of checking each of a member's files.
-pub(crate) struct Parts<'a> {
+pub(crate) struct CheckedFiles<'a> {
     pub(crate) database: Option<&'a DbReport>,
     pub(crate) wal: Option<&'a WalReport>,
     /// The index of the snapshot that the member starts from.
@@ -18,18 +18,18 @@ pub(crate) struct Parts<'a> {
 }
 
 /// Compares database, log and raft snapshots as etcd does when it starts.
-pub(crate) fn disagreements(parts: &Parts<'_>) -> Vec<FileFault> {
+pub(crate) fn disagreements(parts: &CheckedFiles<'_>) -> Vec<FileFault> {
     let mut faults = Vec::new();
     let newest = newest_usable(parts.snapshots);
     let Some(database) = parts.database else {
         if parts.wal.is_some_and(|wal| !wal.segments.is_empty()) {
             let fault = FileFault::new(FileFaultKind::DatabaseMissing);
-            let says = [
+            let messages = [
                 "of the backend is missing",
                 "failed to find database snapshot file",
             ];
             faults.push(if newest.is_some() {
-                fault.says(&says)
+                fault.with_messages(&messages)
             } else {
                 fault
             });
@@ -51,12 +51,12 @@ pub(crate) fn disagreements(parts: &Parts<'_>) -> Vec<FileFault> {
             index: snapshot,
             consistent_index,
         };
-        let says = [
+        let messages = [
             "failed to find database snapshot file",
             "snap: snapshot file doesn't exist",
             "recovering backend from snapshot error",
         ];
-        faults.push(FileFault::new(kind).says(&says));
+        faults.push(FileFault::new(kind).with_messages(&messages));
     }
     if let Some(wal) = parts.wal {
         faults.extend(database_and_wal(consistent_index, wal));
@@ -110,6 +110,6 @@ fn unknown_to_log(
     Some(if is_passed_over {
         fault
     } else {
-        fault.says(&["wal: snapshot not found", "wal: file not found"])
+        fault.with_messages(&["wal: snapshot not found", "wal: file not found"])
     })
 }

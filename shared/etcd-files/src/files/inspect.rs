@@ -2,20 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use super::agreement::{Parts, disagreements, newest_usable};
+use super::agreement::{CheckedFiles, disagreements, newest_usable};
+use super::file_versions::FileVersions;
 use super::layout::{Files, find_files, names_in, snapshot_database_index};
 use super::snapshot_database::check_snapshot_database;
-use super::stamps::Stamps;
 use crate::database::CheckOptions;
 use crate::error::DbError;
 use crate::fault::{FileFault, FileFaultKind, Severity, Verdict};
 use crate::file::check_file;
 use crate::history::compare_with_log;
 use crate::meta_pages::looks_like_bbolt;
-use crate::raftsnap::{RaftSnapshot, read_snapshot};
+use crate::raft_snapshot::{RaftSnapshot, read_snapshot};
 use crate::report::{FilesKind, FilesReport};
 use crate::source::{FileSource, Source as _};
-use crate::wal::{Chain, check_wal, segment_name};
+use crate::wal::{WalChecker, check_wal, segment_name};
 use crate::{Part, Progress};
 
 #[derive(Clone, Debug, Default)]
@@ -41,11 +41,11 @@ pub fn inspect(
     let files = find_files(path, options.wal_dir.as_deref())?;
     let mut report = empty_report(path, files.kind);
     if let Some(single) = &files.single {
-        look_at_one(single, &mut report)?;
+        check_single_file(single, &mut report)?;
     } else {
-        let before = Stamps::of(&files);
-        look_at_all(&files, options, progress, &mut report)?;
-        report.changed = before.changes_to(&Stamps::of(&files));
+        let before = FileVersions::of(&files);
+        check_all_files(&files, options, progress, &mut report)?;
+        report.changed = before.changes_to(&FileVersions::of(&files));
     }
     report.verdict = verdict(&report);
     Ok(report)
@@ -63,10 +63,10 @@ pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesRep
         single: None,
     };
     let mut report = empty_report(snap_dir, files.kind);
-    look_at_all(&files, &InspectOptions::default(), &|_| {}, &mut report)?;
+    check_all_files(&files, &InspectOptions::default(), &|_| {}, &mut report)?;
     if let Some(database) = &mut report.database {
         database.changed_while_read = false;
-        database.judge();
+        database.update_verdict();
     }
     report.verdict = verdict(&report);
     Ok(report)
@@ -85,7 +85,7 @@ fn empty_report(path: &Path, files: FilesKind) -> FilesReport {
     }
 }
 
-fn look_at_one(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
+fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
     let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
     let name = path
         .file_name()
@@ -94,15 +94,15 @@ fn look_at_one(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
     if report.files == FilesKind::RaftSnapshot {
         report.raft_snapshots.push(read_snapshot(&name, &file));
     } else {
-        let mut chain = Chain::default();
-        let segment = chain.read(&name, &file, true);
-        // Skip `Chain::finish`, whose checks need all segments.
-        report.wal = Some(chain.into_report(vec![segment]));
+        let mut checker = WalChecker::default();
+        let segment = checker.read(&name, &file, true);
+        // Skip `WalChecker::finish`, whose checks need all segments.
+        report.wal = Some(checker.into_report(vec![segment]));
     }
     Ok(())
 }
 
-fn look_at_all(
+fn check_all_files(
     files: &Files,
     options: &InspectOptions,
     progress: &(dyn Fn(Progress) + Sync),
@@ -113,7 +113,7 @@ fn look_at_all(
         if files.kind != FilesKind::DataDir && !looks_like_bbolt(&file) {
             return Err(DbError::NotEtcd {
                 path: path.clone(),
-                why: what_else(&file).to_owned(),
+                why: describe_other_format(&file).to_owned(),
             });
         }
         report.database = Some(check_file(path, options.check, progress)?);
@@ -184,7 +184,7 @@ fn look_at_all(
             let fault = check_snapshot_database(dir, index, options.check, progress);
             report.faults.extend(fault);
         }
-        let found = disagreements(&Parts {
+        let found = disagreements(&CheckedFiles {
             database: report.database.as_ref(),
             wal: report.wal.as_ref(),
             start: newest,
@@ -201,7 +201,7 @@ fn look_at_all(
 }
 
 /// Explains why a file is not a database. Rancher and k3s compress their snapshots.
-fn what_else(file: &FileSource) -> &'static str {
+fn describe_other_format(file: &FileSource) -> &'static str {
     let mut head = [0; 4];
     if file.read_exact_at(0, &mut head).is_err() {
         return "it is too short";

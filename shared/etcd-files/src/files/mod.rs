@@ -3,10 +3,10 @@
 //! Finds the files at a path, checks each one, and checks that they agree with each other.
 
 mod agreement;
+mod file_versions;
 mod inspect;
 mod layout;
 mod snapshot_database;
-mod stamps;
 
 pub(crate) use inspect::inspect_member;
 pub use inspect::{InspectOptions, inspect, inspect_bytes};

@@ -31,15 +31,16 @@ pub(super) fn check_snapshot_database(
     }
     let why = report.faults.first().map(|fault| fault.words.clone());
     let why = why.unwrap_or_default();
-    let says = report.faults.iter().flat_map(|fault| &fault.etcd_says);
+    let messages = report.faults.iter().flat_map(|fault| &fault.etcd_says);
     // A message that is only possible must not displace one that is certain.
-    let (possible, certain): (Vec<_>, Vec<_>) = says.partition(|says| says.is_uncertain);
-    let says: Vec<&str> = certain
+    let (possible, certain): (Vec<_>, Vec<_>) =
+        messages.partition(|messages| messages.is_uncertain);
+    let messages: Vec<&str> = certain
         .into_iter()
-        .chain(possible)
-        .map(|says| says.text.as_str())
+        .checker(possible)
+        .map(|messages| messages.text.as_str())
         .take(MAX_TEXTS)
         .collect();
     let fault = FileFault::new(FileFaultKind::SnapshotDatabaseDamaged { index, why });
-    Some(fault.of(&name).says(&says))
+    Some(fault.of(&name).with_messages(&messages))
 }

@@ -9,13 +9,13 @@ use std::io;
 use super::change::Change;
 use super::tail::{LastWrite, Tail};
 use crate::Progress;
-use crate::check::{BucketTree, Ground, Mode, Sink, Walker, walk_forest};
+use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_root_bucket};
 use crate::fault::{Fault, FaultKind, Verdict};
 use crate::layout::{KeyValue, Revision};
+use crate::lost_data::unlinked_records;
 use crate::meta_pages::read_metas;
 use crate::mvcc::KeyContent;
-use crate::report::{DbReport, HeldState};
-use crate::salvage::unlinked_records;
+use crate::report::{DbReport, DbState};
 use crate::source::Source;
 use crate::wal::{WalReport, Write, read_requests, segment_name};
 
@@ -46,7 +46,7 @@ pub fn compare_with_log<S: Source>(
 
 fn find<S: Source>(
     database: &dyn Source,
-    state: &HeldState,
+    state: &DbState,
     wal: &WalReport,
     open: impl Fn(&str) -> io::Result<S>,
     progress: &(dyn Fn(Progress) + Sync),
@@ -56,20 +56,22 @@ fn find<S: Source>(
     let metas = read_metas(database).into_iter().flatten();
     let meta = metas.max_by_key(|meta| meta.txid);
     let meta = meta.filter(|meta| meta.txid == state.txid)?;
-    let ground = Ground::new(database, &meta, progress);
-    let buckets = walk_forest(&ground, &meta).buckets;
+    let context = WalkContext::new(database, &meta, progress);
+    let buckets = walk_root_bucket(&context, &meta).buckets;
     let bucket = buckets.iter().find(|bucket| bucket.name == "key")?;
-    let last_write = last_write(&ground, bucket, content)?;
+    let last_write = last_write(&context, bucket, content)?;
     let tail = read_tail(wal, open, last_write, consistent_index)?;
     if tail.applied().is_empty() {
         return None;
     }
     // Reading the tree also marks its pages, which the search of the others relies on.
-    let effective = first_effective(&ground, bucket, &tail);
+    let effective = first_effective(&context, bucket, &tail);
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
     let (entry, page) = match effective.filter(|_| is_unrestricted) {
         Some(entry) => (entry, None),
-        None => with_unlinked_record(&ground, content, &tail).map(|(at, page)| (at, Some(page)))?,
+        None => {
+            with_unlinked_record(&context, content, &tail).map(|(at, page)| (at, Some(page)))?
+        }
     };
     // The tree does not end at the consistent index. If a later entry wrote its last record, the
     // disk has lost the page with the index instead of the records.
@@ -85,7 +87,7 @@ fn find<S: Source>(
         current_revision: content.current_revision,
         consistent_index,
     };
-    let offset = page.map_or(0, |page| ground.offset(page));
+    let offset = page.map_or(0, |page| context.offset(page));
     Some(Fault::new(kind, page, offset))
 }
 
@@ -114,7 +116,11 @@ fn read_tail<S: Source>(
 }
 
 /// Finds the tree's last write by reading only its last subtree.
-fn last_write(ground: &Ground<'_>, bucket: &BucketTree, content: &KeyContent) -> Option<LastWrite> {
+fn last_write(
+    context: &WalkContext<'_>,
+    bucket: &BucketTree,
+    content: &KeyContent,
+) -> Option<LastWrite> {
     if content.last_revision < Some(content.compact_revision) {
         return Some(LastWrite::Compacted);
     }
@@ -124,12 +130,17 @@ fn last_write(ground: &Ground<'_>, bucket: &BucketTree, content: &KeyContent) ->
             change = Change::of(revision, &kv);
         }
     });
-    let mut walker = Walker::new(ground, Mode::Reread);
+    let mut walker = Walker::new(context, Mode::Reread);
     if bucket.root == 0 {
         bucket.walk(&mut walker, &mut sink);
     } else {
         let (name, order) = (&bucket.name, bucket.order);
-        let (units, _) = walker.cut(name, order, &bucket.root_unit(), bucket.cut_depth(ground));
+        let (units, _) = walker.split(
+            name,
+            order,
+            &bucket.root_unit(),
+            bucket.split_depth(context),
+        );
         walker.walk(name, order, units.last()?, &mut sink);
     }
     change.map(LastWrite::Record)
@@ -137,7 +148,7 @@ fn last_write(ground: &Ground<'_>, bucket: &BucketTree, content: &KeyContent) ->
 
 /// The first entry that would change the keys as the tree has them. If it had been applied to that
 /// state, the tree would hold its record.
-fn first_effective(ground: &Ground<'_>, bucket: &BucketTree, tail: &Tail) -> Option<u64> {
+fn first_effective(context: &WalkContext<'_>, bucket: &BucketTree, tail: &Tail) -> Option<u64> {
     let entries = tail.applied().iter();
     let mut simple =
         entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
@@ -152,7 +163,7 @@ fn first_effective(ground: &Ground<'_>, bucket: &BucketTree, tail: &Tail) -> Opt
             };
         }
     });
-    bucket.walk(&mut Walker::new(ground, Mode::Verify), &mut sink);
+    bucket.walk(&mut Walker::new(context, Mode::Verify), &mut sink);
     let found = simple.find(|(_, write)| {
         let latest = revisions.get(write.key.as_slice());
         write
@@ -167,7 +178,7 @@ fn first_effective(ground: &Ground<'_>, bucket: &BucketTree, tail: &Tail) -> Opt
 /// Newer records alone are normal. An unfinished transaction leaves them, and a snapshot includes
 /// free pages that the member reused while it was sent. Their entries follow the consistent index.
 fn with_unlinked_record(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     content: &KeyContent,
     tail: &Tail,
 ) -> Option<(u64, u64)> {
@@ -186,7 +197,7 @@ fn with_unlinked_record(
     ranges.truncate(COMPARED_ENTRIES as usize);
     let mut found = None;
     let newer = content.current_revision.checked_add(1)?;
-    unlinked_records(ground, newer, |page, revision, kv| {
+    unlinked_records(context, newer, |page, revision, kv| {
         let change = Change::of(revision, &kv).filter(|change| !tail.may_replay(change));
         let Some(change) = change.filter(|_| found.is_none()) else {
             return;

@@ -2,19 +2,19 @@
 
 //! The check that needs only the database.
 
-use crate::check::Ground;
+use crate::check::WalkContext;
 use crate::fault::{Fault, FaultKind};
+use crate::lost_data::unlinked_records;
 use crate::mvcc::KeyContent;
-use crate::salvage::unlinked_records;
 use crate::state::Walk;
 
 /// Checks that a well-formed tree reaches the compact revision and has every revision after it.
 pub(crate) fn check_revisions(walk: &Walk<'_>) -> Option<Fault> {
-    let kind = find(&walk.ground, walk.content()?)?;
+    let kind = find(&walk.context, walk.content()?)?;
     Some(Fault::new(kind, None, 0))
 }
 
-fn find(ground: &Ground<'_>, content: &KeyContent) -> Option<FaultKind> {
+fn find(context: &WalkContext<'_>, content: &KeyContent) -> Option<FaultKind> {
     let compact_revision = content.compact_revision;
     if let Some(revisions) = &content.missing_revisions {
         return Some(FaultKind::RevisionsMissing {
@@ -31,7 +31,7 @@ fn find(ground: &Ground<'_>, content: &KeyContent) -> Option<FaultKind> {
     // at its own revision, and that can be the last write. But it keeps a record of each key that
     // exists at that revision, so the tree cannot end before such a key was written.
     let mut is_proved = false;
-    unlinked_records(ground, compact_revision, |_, revision, kv| {
+    unlinked_records(context, compact_revision, |_, revision, kv| {
         let was_created_since =
             (last_revision + 1..=compact_revision).contains(&kv.create_revision);
         is_proved |=

@@ -3,10 +3,10 @@
 //! Reads the members, versions, raft position and alarms from etcd's small metadata buckets.
 
 mod alarm;
-mod known;
+mod metadata;
 mod small;
 
 pub use alarm::{Alarm, AlarmKind};
-pub(crate) use known::read_identity;
-pub use known::{ConfState, Identity, Member};
+pub(crate) use metadata::read_identity;
+pub use metadata::{ConfState, Identity, Member};
 pub(crate) use small::{SmallBucket, SmallSink};

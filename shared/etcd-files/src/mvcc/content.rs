@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::hash::{HashKv, HashOutcome, HashSink, HashWish, Superseded};
-use super::latest::{KeyCount, Latest, RecordPlace};
+use super::hash::{HashKv, HashOptions, HashOutcome, HashSink, Superseded};
+use super::latest::{KeyCount, LatestRecords, RecordPlace};
 use super::prefix::{PrefixTally, PrefixUse};
 use super::sequence::Sequence;
 use crate::check::{
-    BucketTree, Ground, Lost, Mode, Sink, Unit, UnitTally, Walker, append_crc, run_units,
+    BucketTree, LostRange, Mode, Sink, Unit, UnitTally, WalkContext, Walker, append_crc, run_units,
 };
 use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
@@ -75,29 +75,29 @@ pub(crate) struct KeyScan {
     pub(crate) hash: HashOutcome,
     pub(crate) tally: UnitTally,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
     pub(crate) nested: Vec<Vec<u8>>,
 }
 
 /// Checks, counts and hashes the bucket `key` in parallel.
 pub(crate) fn scan_keys(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     bucket: &BucketTree,
     compaction: Compaction,
-    wish: HashWish,
+    hash_options: HashOptions,
     threads: usize,
 ) -> KeyScan {
     let compact = compaction.revision();
     // The hash treats revisions up to this one as compacted.
-    let passed = wish.compacted_at.unwrap_or(0).max(compact);
+    let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
-    let at = wish.at.filter(|&at| at >= passed);
+    let at = hash_options.at.filter(|&at| at >= hash_compacted);
     let limits = Limits {
         up_to: at.unwrap_or(i64::MAX),
-        passed,
+        hash_compacted,
         complete_after: compact,
     };
-    let mut scan = Scan::begin(ground, bucket, limits, threads);
+    let mut scan = Scan::begin(context, bucket, limits, threads);
     let mut sequence = Sequence::after(compact);
     let spans = scan.spans.iter().flatten();
     spans
@@ -105,20 +105,20 @@ pub(crate) fn scan_keys(
         .for_each(|next| sequence.append(next));
     let revision = scan.last.map_or(1, |last| last.main).max(compact).max(1);
     let is_sound = !scan.faults.is_damaged();
-    let wanted = wish.at.unwrap_or(revision);
+    let wanted = hash_options.at.unwrap_or(revision);
     let hash = if !is_sound {
         HashOutcome::NotComputed
-    } else if wanted < passed || wanted > revision {
+    } else if wanted < hash_compacted || wanted > revision {
         HashOutcome::NotComparable {
             revision: wanted,
-            compact_revision: passed,
+            compact_revision: hash_compacted,
             current_revision: revision,
         }
     } else {
-        HashOutcome::Computed(scan.hash(passed, wanted))
+        HashOutcome::Computed(scan.hash(hash_compacted, wanted))
     };
     // A revision bump writes an empty key, which no range request returns.
-    let nameless = u64::from(scan.is_raised);
+    let nameless = u64::from(scan.is_bumped);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
     by_revisions.sort_by(|a, b| {
@@ -157,14 +157,14 @@ struct Limits {
     /// Keys are counted at this revision.
     up_to: i64,
     /// The hash treats records up to this revision as compacted.
-    passed: i64,
+    hash_compacted: i64,
     /// The file's own compact revision, after which no record may be missing.
     complete_after: i64,
 }
 
 /// The state between the passes over the bucket.
 struct Scan<'s, 'a> {
-    ground: &'s Ground<'a>,
+    context: &'s WalkContext<'a>,
     bucket: &'s BucketTree,
     threads: usize,
     units: Vec<Unit>,
@@ -174,41 +174,41 @@ struct Scan<'s, 'a> {
     count: KeyCount,
     prefixes: PrefixTally,
     deletions: u64,
-    is_raised: bool,
+    is_bumped: bool,
     first: Option<Revision>,
     last: Option<Revision>,
     tally: UnitTally,
     faults: FaultLog,
-    lost: Vec<Lost>,
+    lost: Vec<LostRange>,
     nested: Vec<Vec<u8>>,
 }
 
 impl<'s, 'a> Scan<'s, 'a> {
     /// Runs the verifying pass, and further passes if there are too many keys to count at once.
     fn begin(
-        ground: &'s Ground<'a>,
+        context: &'s WalkContext<'a>,
         bucket: &'s BucketTree,
         limits: Limits,
         threads: usize,
     ) -> Self {
-        let mut cutter = Walker::new(ground, Mode::Verify);
+        let mut splitter = Walker::new(context, Mode::Verify);
         let (units, above) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
             // With one thread, use a single unit so that the order matches etcd's walk.
             let depth = if threads > 1 {
-                bucket.cut_depth(ground)
+                bucket.split_depth(context)
             } else {
                 0
             };
-            cutter.cut(&bucket.name, bucket.order, &bucket.root_unit(), depth)
+            splitter.split(&bucket.name, bucket.order, &bucket.root_unit(), depth)
         };
         let superseded = Superseded::new(units.len().max(1));
-        let mut latest = Latest::new();
+        let mut latest = LatestRecords::new();
         let max_marks = MAX_MARKS / threads.max(1);
         let make = || KeySink::new(&latest, &superseded, limits, max_marks);
         let mut walked = run_units(
-            ground,
+            context,
             Mode::Verify,
             (&bucket.name, bucket.order),
             &units,
@@ -223,11 +223,11 @@ impl<'s, 'a> Scan<'s, 'a> {
             let way = &bucket.path;
             walked
                 .tallies
-                .push(cutter.inline(&bucket.name, bucket.order, way, page, &mut sink));
+                .push(splitter.inline(&bucket.name, bucket.order, way, page, &mut sink));
             walked.sinks.push(sink);
         }
         let mut scan = Self {
-            ground,
+            context,
             bucket,
             threads,
             spans: vec![None; walked.tallies.len()],
@@ -235,12 +235,12 @@ impl<'s, 'a> Scan<'s, 'a> {
             count: KeyCount::default(),
             prefixes: PrefixTally::default(),
             deletions: 0,
-            is_raised: false,
+            is_bumped: false,
             first: None,
             last: None,
             tally: above,
-            faults: cutter.faults,
-            lost: cutter.lost,
+            faults: splitter.faults,
+            lost: splitter.lost,
             nested: walked.nested,
             tallies: walked.tallies,
             superseded: Superseded::new(0),
@@ -250,8 +250,8 @@ impl<'s, 'a> Scan<'s, 'a> {
         for sink in walked.sinks {
             scan.prefixes.merge(sink.prefixes);
             scan.deletions += sink.deletions;
-            scan.is_raised |= sink.is_raised;
-            scan.first = scan.first.into_iter().chain(sink.first).min();
+            scan.is_bumped |= sink.is_bumped;
+            scan.first = scan.first.into_iter().checker(sink.first).min();
             scan.last = scan.last.max(sink.last);
             for span in sink.spans {
                 if let Some(slot) = scan.spans.get_mut(span.unit) {
@@ -265,12 +265,12 @@ impl<'s, 'a> Scan<'s, 'a> {
         scan.count = latest.count();
         while let Some(next) = latest.next_pass() {
             latest = next;
-            (ground.progress)(Progress::Begins {
+            (context.progress)(Progress::Begins {
                 part: Part::Keys,
-                bytes: scan.tally.pages() * ground.page_bytes,
+                bytes: scan.tally.pages() * context.page_bytes,
             });
             run_units(
-                ground,
+                context,
                 Mode::Reread,
                 (&bucket.name, bucket.order),
                 &scan.units,
@@ -290,13 +290,13 @@ impl<'s, 'a> Scan<'s, 'a> {
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let keeps_any = self.count.live > 0;
         let known: Vec<Option<(u32, u64)>> = (0..self.tallies.len())
-            .map(|unit| self.known_part(unit, compact_revision, revision, keeps_any))
+            .map(|unit| self.known_crc(unit, compact_revision, revision, keeps_any))
             .collect();
         let make = || HashSink::new(&self.superseded, compact_revision, revision, keeps_any);
         let mut sinks = if self.bucket.root == 0 {
             let mut sink = make();
             sink.unit(0);
-            let mut walker = Walker::new(self.ground, Mode::Reread);
+            let mut walker = Walker::new(self.context, Mode::Reread);
             let (page, way) = (&self.bucket.inline, &self.bucket.path);
             walker.inline(&self.bucket.name, self.bucket.order, way, page, &mut sink);
             vec![sink]
@@ -306,12 +306,12 @@ impl<'s, 'a> Scan<'s, 'a> {
             let pages = self.tallies.iter().enumerate();
             let pages = pages.filter(|(unit, _)| dirty(*unit));
             let pages: u64 = pages.map(|(_, tally)| tally.pages()).sum();
-            (self.ground.progress)(Progress::Begins {
+            (self.context.progress)(Progress::Begins {
                 part: Part::Hash,
-                bytes: pages * self.ground.page_bytes,
+                bytes: pages * self.context.page_bytes,
             });
             run_units(
-                self.ground,
+                self.context,
                 Mode::Reread,
                 name,
                 &self.units,
@@ -339,7 +339,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     }
 
     /// Returns a unit's CRC and byte count for the hash, if the first pass determines them.
-    fn known_part(
+    fn known_crc(
         &self,
         unit: usize,
         compact_revision: i64,
@@ -363,13 +363,13 @@ impl<'s, 'a> Scan<'s, 'a> {
         if !keeps_any {
             return Some(end);
         }
-        Some(without(&span.marks, &self.superseded.bits(unit), end))
+        Some(crc_without(&span.marks, &self.superseded.bits(unit), end))
     }
 }
 
 /// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `marks` has
 /// the running values after each leading record, and `end` has the final values.
-fn without(marks: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
+fn crc_without(marks: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
     let mut kept = (0, 0);
     let mut take = |from: (u32, u64), to: (u32, u64)| {
         let bytes = to.1.saturating_sub(from.1);
@@ -409,7 +409,7 @@ struct Span {
 
 /// Finds which record of a key is its newest.
 struct LatestSink<'a> {
-    latest: &'a Latest,
+    latest: &'a LatestRecords,
     superseded: &'a Superseded,
     up_to: i64,
     unit: usize,
@@ -417,7 +417,7 @@ struct LatestSink<'a> {
 }
 
 impl<'a> LatestSink<'a> {
-    fn new(latest: &'a Latest, superseded: &'a Superseded, up_to: i64) -> Self {
+    fn new(latest: &'a LatestRecords, superseded: &'a Superseded, up_to: i64) -> Self {
         Self {
             latest,
             superseded,
@@ -458,33 +458,33 @@ struct KeySink<'a> {
     prefixes: PrefixTally,
     deletions: u64,
     /// Whether the file was restored with `--bump-revision`.
-    is_raised: bool,
+    is_bumped: bool,
     first: Option<Revision>,
     last: Option<Revision>,
     spans: Vec<Span>,
     limits: Limits,
     /// Whether the hash treats the current record as compacted.
-    is_passed: bool,
+    is_compacted: bool,
     marks: usize,
     max_marks: usize,
 }
 
 impl<'a> KeySink<'a> {
     fn new(
-        latest: &'a Latest,
+        latest: &'a LatestRecords,
         superseded: &'a Superseded,
         limits: Limits,
         max_marks: usize,
     ) -> Self {
         Self {
             limits,
-            is_passed: false,
+            is_compacted: false,
             marks: 0,
             max_marks,
             latest: LatestSink::new(latest, superseded, limits.up_to),
             prefixes: PrefixTally::default(),
             deletions: 0,
-            is_raised: false,
+            is_bumped: false,
             first: None,
             last: None,
             spans: Vec::new(),
@@ -502,7 +502,7 @@ impl<'a> KeySink<'a> {
         self.deletions += u64::from(revision.is_tombstone);
         let unit = self.latest.unit;
         let (from, to) = (revision.main, revision.main);
-        self.is_passed = revision.main <= self.limits.passed;
+        self.is_compacted = revision.main <= self.limits.hash_compacted;
         let has_deletions = revision.is_tombstone;
         match self.spans.last_mut().filter(|span| span.unit == unit) {
             Some(span) => {
@@ -538,7 +538,7 @@ impl<'a> KeySink<'a> {
         // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
         // it as a key with an empty name, so it survives compaction and is hashed.
         if is_bump {
-            self.is_raised |= revision.main <= self.latest.up_to;
+            self.is_bumped |= revision.main <= self.latest.up_to;
             return None;
         }
         self.prefixes.add(kv.key, key.len() as u64 + value_bytes, 1);
@@ -563,10 +563,10 @@ impl Sink for KeySink<'_> {
     }
 
     fn done(&mut self, crc: u32, bytes: u64) {
-        let Some(span) = self.spans.last_mut().filter(|_| self.is_passed) else {
+        let Some(span) = self.spans.last_mut().filter(|_| self.is_compacted) else {
             return;
         };
-        self.is_passed = false;
+        self.is_compacted = false;
         match u32::try_from(bytes) {
             Ok(bytes) if self.marks < self.max_marks && !span.is_incomplete => {
                 self.marks += 1;

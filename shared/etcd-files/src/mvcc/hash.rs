@@ -15,14 +15,14 @@ pub struct HashKv {
     pub hash: u32,
     /// The last revision that is included.
     pub revision: i64,
-    /// The file's compact revision, or [`HashWish::compacted_at`]. Hashes are comparable only if
+    /// The file's compact revision, or [`HashOptions::compacted_at`]. Hashes are comparable only if
     /// this is equal.
     pub compact_revision: i64,
 }
 
 /// Selects the revisions to hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HashWish {
+pub struct HashOptions {
     /// The last revision to include. The default is the newest.
     pub at: Option<i64>,
     /// Hashes the file as if it were compacted at this revision, for comparison with a member that

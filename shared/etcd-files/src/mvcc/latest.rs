@@ -16,7 +16,7 @@ const EMPTY: u64 = u64::MAX;
 /// the chance of a collision among ten million keys is below 1 in 100,000.
 ///
 /// At the memory limit, whole shards are dropped and deferred to another pass over the file.
-pub(crate) struct Latest {
+pub(crate) struct LatestRecords {
     hasher: RandomState,
     shards: Vec<Mutex<Shard>>,
     /// This pass covers the shards `from..to`.
@@ -69,7 +69,7 @@ pub(crate) struct KeyCount {
     pub(crate) live: u64,
 }
 
-impl Latest {
+impl LatestRecords {
     pub(crate) fn new() -> Self {
         Self::with_slots(MAX_SLOTS)
     }
@@ -115,7 +115,7 @@ impl Latest {
         let grown = part.slots.len() - held;
         drop(part);
         if grown > 0 && self.slots.fetch_add(grown, Ordering::Relaxed) + grown > self.max_slots {
-            self.put_off();
+            self.defer_shards();
         }
         older
     }
@@ -137,7 +137,7 @@ impl Latest {
     }
 
     /// Defers the last quarter of this pass's shards.
-    fn put_off(&self) {
+    fn defer_shards(&self) {
         let to = self.to.load(Ordering::Relaxed);
         // Keep at least one shard, so that every pass makes progress.
         let keep = (to - (to - self.from) / 4).max(self.from + 1);
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn the_newest_record_stays_and_the_older_comes_back() {
-        let latest = Latest::new();
+        let latest = LatestRecords::new();
         let (a, b) = (RecordPlace::new(1, 5, false), RecordPlace::new(2, 0, true));
         assert_eq!(latest.put(b"k", b), None);
         assert_eq!(latest.put(b"k", a), Some(a));
@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn too_many_keys_are_counted_in_passes() {
         let keys = 100_000usize;
-        let mut latest = Latest::with_slots(40_000);
+        let mut latest = LatestRecords::with_slots(40_000);
         let mut total = KeyCount::default();
         let mut passes = 0;
         loop {

@@ -10,5 +10,5 @@ mod sequence;
 
 pub use content::KeyContent;
 pub(crate) use content::{Compaction, scan_keys};
-pub use hash::{HashKv, HashOutcome, HashWish};
+pub use hash::{HashKv, HashOptions, HashOutcome};
 pub use prefix::{PrefixUse, Resource, resource_of};

@@ -21,7 +21,7 @@ pub struct DbReport {
     pub meta_pages: Vec<MetaPage>,
     /// The state at the newest valid meta page, or `None` if neither is valid.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub state: Option<HeldState>,
+    pub state: Option<DbState>,
     /// The faults in the order of etcd's walk. The list is capped, unlike `fault_counts`.
     pub faults: Vec<Fault>,
     /// How many faults of each kind there are.
@@ -44,11 +44,11 @@ impl DbReport {
         let name = fault.kind.name().to_owned();
         *self.fault_counts.entry(name).or_default() += 1;
         self.faults.push(fault);
-        self.judge();
+        self.update_verdict();
     }
 
     /// Derives the verdict from the faults.
-    pub(crate) fn judge(&mut self) {
+    pub(crate) fn update_verdict(&mut self) {
         self.verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
         // Pages that were read at different times can disagree even in a sound file.
         if self.changed_while_read {
@@ -85,7 +85,7 @@ pub struct MetaPage {
 
 /// The database's state at one meta page.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct HeldState {
+pub struct DbState {
     pub txid: u64,
     pub sizes: Sizes,
     /// The buckets in key order.

@@ -3,9 +3,9 @@
 //! The results of checks. Their JSON form is stable.
 
 mod database;
-mod whole;
+mod files;
 
 pub use database::{
-    BucketUse, DbReport, HeldState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
+    BucketUse, DbReport, DbState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
 };
-pub use whole::{FilesKind, FilesReport};
+pub use files::{FilesKind, FilesReport};

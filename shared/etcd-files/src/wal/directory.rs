@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::chain::Chain;
+use super::checker::WalChecker;
 use super::report::{SegmentReport, WalReport};
 use super::segment::{Segment, segment_name, segments_in};
 use crate::Progress;
@@ -45,12 +45,12 @@ fn check_segments<S: Source>(
     start: Option<u64>,
     progress: &(dyn Fn(Progress) + Sync),
 ) -> WalReport {
-    let mut chain = Chain::default();
+    let mut checker = WalChecker::default();
     let mut reports: Vec<SegmentReport> = Vec::new();
     if segments.is_empty() {
-        chain
+        checker
             .faults
-            .push(FileFault::new(FileFaultKind::WalMissing).says(&[]));
+            .push(FileFault::new(FileFaultKind::WalMissing).with_messages(&[]));
     } else if let Some(start) = start
         && segments.iter().all(|segment| segment.first_index > start)
     {
@@ -59,9 +59,9 @@ fn check_segments<S: Source>(
             snapshot_index: start,
             first_index,
         };
-        chain
+        checker
             .faults
-            .push(FileFault::new(kind).says(&["wal: file not found"]));
+            .push(FileFault::new(kind).with_messages(&["wal: file not found"]));
     }
     let holds_start = |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
     let first_read = segments.iter().rposition(holds_start).unwrap_or(0);
@@ -75,34 +75,34 @@ fn check_segments<S: Source>(
             };
             let fault = FileFault::new(kind).of(&segment.name);
             // The message depends on the release and on whether the member starts before or after the gap.
-            chain.faults.push(fault.says(&[
+            checker.faults.push(fault.with_messages(&[
                 "wal: file not found",
                 "do not increase continuously",
                 "crc mismatch",
             ]));
             // The checksums after a gap cannot match, so do not report them too.
-            chain.is_broken = true;
+            checker.is_broken = true;
         }
         expected = segment.sequence.checked_add(1);
         if number > 0 && number == first_read {
-            chain.begin();
+            checker.begin();
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(chain.read(&segment.name, &file, number == last));
+                reports.push(checker.read(&segment.name, &file, number == last));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
                 let kind = FileFaultKind::Unreadable {
                     error: error.to_string(),
                 };
-                chain.faults.push(FileFault::new(kind).of(&segment.name));
-                chain.is_broken = true;
+                checker.faults.push(FileFault::new(kind).of(&segment.name));
+                checker.is_broken = true;
             }
         }
     }
-    chain.finish();
-    let mut report = chain.into_report(reports);
+    checker.finish();
+    let mut report = checker.into_report(reports);
     report.starts_in = segments
         .get(first_read)
         .filter(|_| first_read > 0)
@@ -110,7 +110,7 @@ fn check_segments<S: Source>(
     report
 }
 
-impl Chain {
+impl WalChecker {
     pub(crate) fn into_report(self, segments: Vec<SegmentReport>) -> WalReport {
         let verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
         WalReport {

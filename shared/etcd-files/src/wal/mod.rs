@@ -2,21 +2,21 @@
 
 //! The write-ahead log: segments of framed, checksummed records.
 
-mod behind;
-mod chain;
+mod checker;
 mod directory;
 mod frame;
 mod history;
 mod identity;
 pub mod messages;
 mod record;
+mod record_search;
 mod replay;
 mod report;
 mod requests;
 mod scan;
 mod segment;
 
-pub(crate) use chain::Chain;
+pub(crate) use checker::WalChecker;
 pub use directory::check_wal;
 pub use frame::{Frame, encode_frame, frame_at};
 pub use history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};

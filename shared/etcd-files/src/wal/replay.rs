@@ -12,7 +12,7 @@ use super::record::{RecordKind, State};
 use super::report::{EntryPosition, WalReport};
 use super::scan::WalScan;
 use super::segment::segment_name;
-use crate::raftsnap::RaftSnapshot;
+use crate::raft_snapshot::RaftSnapshot;
 
 /// How a copy of a log can be replayed to its last entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ impl WalReplay {
             is_recorded.then(|| (index, Some(file.name.clone())))
         });
         let starts: Vec<_> = std::iter::once((0, None))
-            .chain(recorded)
+            .checker(recorded)
             .filter_map(|(index, raft_snapshot)| {
                 let first_segment = report.segments.iter().rposition(|segment| {
                     segment_name(&segment.name).is_some_and(|(_, first)| first <= index)

@@ -222,7 +222,7 @@ fn predicted_messages_cover_every_release() {
         "{messages}"
     );
     assert!(
-        etcd_files::BboltAge::From137
+        etcd_files::BboltVersions::From137
             .etcd_versions()
             .contains("3.4.24+")
     );

@@ -75,7 +75,7 @@ struct ConfStateJson {
 }
 
 /// An id as etcd prints it: hex without leading zeros.
-pub(crate) fn show_id(id: u64) -> String {
+pub(crate) fn format_id(id: u64) -> String {
     format!("{id:x}")
 }
 
@@ -133,7 +133,7 @@ impl Member {
     pub fn parse(value: &[u8]) -> Option<Self> {
         let json: MemberJson = serde_json::from_slice(value).ok()?;
         Some(Self {
-            id: show_id(json.id),
+            id: format_id(json.id),
             name: json.name,
             peer_urls: json.peer_urls.unwrap_or_default(),
             client_urls: json.client_urls.unwrap_or_default(),
@@ -144,7 +144,7 @@ impl Member {
 
 fn conf_state(value: &[u8]) -> Option<ConfState> {
     let json: ConfStateJson = serde_json::from_slice(value).ok()?;
-    let ids = |ids: Option<Vec<u64>>| ids.unwrap_or_default().into_iter().map(show_id).collect();
+    let ids = |ids: Option<Vec<u64>>| ids.unwrap_or_default().into_iter().map(format_id).collect();
     Some(ConfState {
         voters: ids(json.voters),
         learners: ids(json.learners),

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use super::found::Found;
+use super::found_records::FoundRecords;
 use super::leaves::{LeafReader, pages};
-use crate::check::{Ground, Lost};
+use crate::check::{LostRange, WalkContext};
 use crate::layout::Revision;
 
 /// Searches the broken and the unlinked pages for records of the lost `ranges`, which are sorted by
 /// their first key.
-pub(super) fn search(ground: &Ground<'_>, ranges: &[&Lost]) -> Found {
-    let mut reader = LeafReader::new(ground);
-    let mut found = Found::default();
+pub(super) fn search(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundRecords {
+    let mut reader = LeafReader::new(context);
+    let mut found = FoundRecords::default();
     let broken: BTreeSet<u64> = ranges.iter().map(|lost| lost.page).collect();
-    for page in pages(ground) {
+    for page in pages(context) {
         if found.is_full() {
             break;
         }
-        if broken.contains(&page) || !ground.visited.get(page) {
+        if broken.contains(&page) || !context.visited.get(page) {
             let is_wanted = |key: &[u8]| is_lost(key, ranges);
             reader.records(page, is_wanted, |revision, kv| found.add(revision, kv.key));
         }
@@ -26,7 +26,7 @@ pub(super) fn search(ground: &Ground<'_>, ranges: &[&Lost]) -> Found {
 }
 
 /// Returns whether `key` is a revision within one of the ranges.
-fn is_lost(key: &[u8], ranges: &[&Lost]) -> bool {
+fn is_lost(key: &[u8], ranges: &[&LostRange]) -> bool {
     if Revision::parse(key).is_none() {
         return false;
     }

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::leaves::{LeafReader, pages};
-use crate::check::Ground;
+use crate::check::WalkContext;
 use crate::layout::{KeyValue, PageKind, Revision};
 use crate::{Part, Progress};
 
 /// Visits the records from revision `first` on in the leaves that no walk has reached, each with
 /// the number of its page.
 pub(crate) fn unlinked_records(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     first: i64,
     mut visit: impl FnMut(u64, Revision, KeyValue<'_>),
 ) {
-    (ground.progress)(Progress::Begins {
+    (context.progress)(Progress::Begins {
         part: Part::Unlinked,
-        bytes: ground.source.len(),
+        bytes: context.source.len(),
     });
-    let mut reader = LeafReader::new(ground);
+    let mut reader = LeafReader::new(context);
     let is_wanted = |key: &[u8]| Revision::parse(key).is_some_and(|at| at.main >= first);
-    for page in pages(ground).filter(|page| !ground.visited.get(*page)) {
+    for page in pages(context).filter(|page| !context.visited.get(*page)) {
         // An overflow page holds a client's value, which may look like anything.
         let header = reader.header(page);
         if header.is_some_and(|header| header.id == page && header.kind() == PageKind::Leaf) {

@@ -7,7 +7,7 @@ use crate::layout::{Meta, NO_FREELIST, Revision};
 use crate::source::Source;
 
 /// The state that all threads share during a walk of a database.
-pub(crate) struct Ground<'a> {
+pub(crate) struct WalkContext<'a> {
     pub(crate) source: &'a dyn Source,
     pub(crate) page_bytes: u64,
     pub(crate) high_water: u64,
@@ -17,19 +17,19 @@ pub(crate) struct Ground<'a> {
     pub(crate) freelist: Option<u64>,
     pub(crate) visited: Bitmap,
     /// The visited pages of a repeated walk. It is cleared before each such walk.
-    pub(crate) again: Bitmap,
+    pub(crate) revisited: Bitmap,
     pub(crate) progress: &'a (dyn Fn(Progress) + Sync),
 }
 
 /// The most pages that bbolt can map at its usual page size (`maxMapSize`). A sparse file can claim
 /// to have more.
-const MOST_PAGES: u64 = 1 << 36;
+const MAX_PAGES: u64 = 1 << 36;
 /// The maximum number of characters shown of a key.
 const MAX_SHOWN: usize = 256;
 
 /// An unreachable range of a bucket's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Lost {
+pub(crate) struct LostRange {
     pub(crate) bucket: String,
     /// The root page of the unreachable subtree.
     pub(crate) page: u64,
@@ -37,14 +37,14 @@ pub(crate) struct Lost {
     pub(crate) to: Option<Box<[u8]>>,
 }
 
-impl<'a> Ground<'a> {
+impl<'a> WalkContext<'a> {
     pub(crate) fn new(
         source: &'a dyn Source,
         meta: &Meta,
         progress: &'a (dyn Fn(Progress) + Sync),
     ) -> Self {
         let page_bytes = u64::from(meta.page_size);
-        let file_pages = (source.len() / page_bytes).min(MOST_PAGES);
+        let file_pages = (source.len() / page_bytes).min(MAX_PAGES);
         Self {
             source,
             page_bytes,
@@ -52,7 +52,7 @@ impl<'a> Ground<'a> {
             file_pages,
             freelist: (meta.freelist != NO_FREELIST).then_some(meta.freelist),
             visited: Bitmap::new(meta.high_water.min(file_pages)),
-            again: Bitmap::new(meta.high_water.min(file_pages)),
+            revisited: Bitmap::new(meta.high_water.min(file_pages)),
             progress,
         }
     }
@@ -71,13 +71,13 @@ pub(crate) fn place(bucket: &str, path: &[Step], from: Option<&[u8]>, to: Option
     Place {
         bucket: (!bucket.is_empty()).then(|| bucket.to_owned()),
         path: path.to_vec(),
-        from_key: from.map(|key| show_key(bucket, key)),
-        to_key: to.map(|key| show_key(bucket, key)),
+        from_key: from.map(|key| format_key(bucket, key)),
+        to_key: to.map(|key| format_key(bucket, key)),
     }
 }
 
 /// Formats a key as a revision, as text or, failing that, in hex.
-pub(crate) fn show_key(bucket: &str, key: &[u8]) -> String {
+pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
     if bucket == "key"
         && let Some(revision) = Revision::parse(key)
     {

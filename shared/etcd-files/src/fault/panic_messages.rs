@@ -7,7 +7,7 @@ use crate::layout::{PageHeader, PageKind, type_text};
 
 /// A range of bbolt versions. They perform different checks when they open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum BboltAge {
+pub enum BboltVersions {
     /// etcd 3.4.0 to 3.4.23 and 3.5.0 to 3.5.7.
     #[serde(rename = "bbolt 1.3.3 to 1.3.6")]
     Before137,
@@ -16,7 +16,7 @@ pub enum BboltAge {
     From137,
 }
 
-impl BboltAge {
+impl BboltVersions {
     /// Returns the etcd releases that use these versions, according to their go.mod.
     pub fn etcd_versions(self) -> &'static str {
         match self {
@@ -28,8 +28,8 @@ impl BboltAge {
 
 /// A message that etcd is predicted to print for a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct EtcdText {
-    pub age: BboltAge,
+pub struct EtcdMessage {
+    pub age: BboltVersions,
     /// The text in etcd's log or standard error.
     pub text: String,
     /// Whether etcd may instead print something else, or start, depending on the surrounding data.
@@ -45,10 +45,10 @@ const MAX_KEY_SHOWN: usize = 64;
 /// bbolt's `maxMapSize` on 64-bit machines.
 const MAX_MAP_BYTES: u64 = 0xFFFF_FFFF_FFFF;
 
-impl EtcdText {
+impl EtcdMessage {
     pub(crate) fn old(text: impl Into<String>) -> Self {
         Self {
-            age: BboltAge::Before137,
+            age: BboltVersions::Before137,
             text: text.into(),
             is_uncertain: false,
         }
@@ -56,7 +56,7 @@ impl EtcdText {
 
     fn new(text: impl Into<String>) -> Self {
         Self {
-            age: BboltAge::From137,
+            age: BboltVersions::From137,
             text: text.into(),
             is_uncertain: false,
         }
@@ -101,21 +101,21 @@ pub(crate) fn of_header(
     high_water: u64,
     claimed: bool,
     stack: &[u64],
-) -> Vec<EtcdText> {
+) -> Vec<EtcdMessage> {
     let mut texts = Vec::new();
     // Old bbolt versions trust the id in the header.
     if header.id > high_water {
-        texts.push(EtcdText::old(reached(
+        texts.push(EtcdMessage::old(reached(
             &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
             None,
         )));
     } else if claimed {
-        texts.push(EtcdText::old(reached(
+        texts.push(EtcdMessage::old(reached(
             &format!("page {}: multiple references", as_go_int(header.id)),
             None,
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdText::old(reached(
+        texts.push(EtcdMessage::old(reached(
             &format!(
                 "page {}: invalid type: {}",
                 as_go_int(header.id),
@@ -125,26 +125,26 @@ pub(crate) fn of_header(
         )));
         texts.extend(crash_before_report());
     } else if header.kind() == PageKind::Unknown {
-        texts.extend(READ_AS_BRANCH.map(EtcdText::old));
+        texts.extend(READ_AS_BRANCH.map(EtcdMessage::old));
     }
     // Newer versions first compare that id with the page's position.
     if header.id != id {
-        texts.push(EtcdText::new(format!(
+        texts.push(EtcdMessage::new(format!(
             "Page expected to be: {id}, but self identifies as {}",
             header.id
         )));
     } else if header.kind() == PageKind::Unknown {
-        texts.push(EtcdText::new(format!(
+        texts.push(EtcdMessage::new(format!(
             "page {id}: has unexpected type/flags: {:x}",
             header.flags
         )));
     } else if header.id > high_water {
-        texts.push(EtcdText::new(reached(
+        texts.push(EtcdMessage::new(reached(
             &format!("page {id}: out of bounds: {high_water}"),
             Some(stack),
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdText::new(reached(
+        texts.push(EtcdMessage::new(reached(
             &format!("page {id}: invalid type: {}", type_text(header.flags)),
             Some(stack),
         )));
@@ -153,28 +153,28 @@ pub(crate) fn of_header(
 }
 
 /// Predicts the messages for a page that is referenced twice.
-pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdText> {
+pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
-        EtcdText::old(reached(&text, None)),
-        EtcdText::new(reached(&text, Some(stack))),
+        EtcdMessage::old(reached(&text, None)),
+        EtcdMessage::new(reached(&text, Some(stack))),
     ]
 }
 
 /// Predicts the messages for a reference to page 0, which is a meta page.
-pub(crate) fn child_on_meta_page() -> Vec<EtcdText> {
+pub(crate) fn child_on_meta_page() -> Vec<EtcdMessage> {
     let text = "freepages: failed to get all reachable pages (page 0: invalid type: meta";
-    let mut texts = EtcdText::both(text);
+    let mut texts = EtcdMessage::both(text);
     texts.extend(crash_before_report());
     texts
 }
 
 /// Old bbolt reports an invalid page type from a second goroutine. Meanwhile the walk continues into
 /// that page, and on a busy machine it can crash first.
-fn crash_before_report() -> [EtcdText; 2] {
-    READ_AS_BRANCH.map(|text| EtcdText {
+fn crash_before_report() -> [EtcdMessage; 2] {
+    READ_AS_BRANCH.map(|text| EtcdMessage {
         is_uncertain: true,
-        ..EtcdText::old(text)
+        ..EtcdMessage::old(text)
     })
 }
 
@@ -198,7 +198,7 @@ pub(crate) fn key_order(
     kind: PageKind,
     page: u64,
     key: &[u8],
-) -> Option<EtcdText> {
+) -> Option<EtcdMessage> {
     let kind = if kind == PageKind::Branch {
         "branch"
     } else {
@@ -235,7 +235,7 @@ pub(crate) fn key_order(
         }
         _ => return None,
     };
-    Some(EtcdText::new(format!(
+    Some(EtcdMessage::new(format!(
         "freepages: failed to get all reachable pages ({text}"
     )))
 }

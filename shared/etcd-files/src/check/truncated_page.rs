@@ -1,48 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::ground::Ground;
-use super::leaf::{CountingSink, leaf_records, order_fault};
+use super::context::WalkContext;
+use super::leaf::{DiscardSink, leaf_records, order_fault};
 use super::unit::UnitTally;
-use crate::fault::{EtcdText, dies};
+use crate::fault::{EtcdMessage, panic_messages};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
 
 /// No supported machine has larger pages.
-const MOST_BYTES: u64 = 64 * 1024;
+const MAX_PAGE_BYTES: u64 = 64 * 1024;
 
 /// Predicts etcd's messages for a file that ends within page `id`.
 ///
 /// The rest of a mapped page reads as zeros (mmap(2)), so etcd sees zeroed keys, empty keys and
 /// references to page 0. Every message is uncertain, because the result depends on where the file
 /// ends. If a leaf appears empty, etcd even starts.
-pub(crate) fn says_of_cut_page(
-    ground: &Ground<'_>,
+pub(crate) fn truncated_page_messages(
+    context: &WalkContext<'_>,
     id: u64,
     (from, to): (Option<&[u8]>, Option<&[u8]>),
     stack: &[u64],
-) -> Vec<EtcdText> {
-    let Some(page) = padded(ground, id) else {
-        return EtcdText::beyond_file();
+) -> Vec<EtcdMessage> {
+    let Some(page) = padded(context, id) else {
+        return EtcdMessage::beyond_file();
     };
     let Some(header) = PageHeader::parse(&page) else {
-        return EtcdText::beyond_file();
+        return EtcdMessage::beyond_file();
     };
-    let claimed = ground.visited.get(header.id);
-    let mut texts = dies::of_header(id, header, ground.high_water, claimed, stack);
+    let claimed = context.visited.get(header.id);
+    let mut texts = panic_messages::of_header(id, header, context.high_water, claimed, stack);
     if header.overflow > 0 {
-        texts.extend(EtcdText::beyond_file());
+        texts.extend(EtcdMessage::beyond_file());
     }
     match header.kind() {
         PageKind::Leaf => {
-            let count = fitting(&page, header.count, LeafElement::BYTES);
+            let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
             let mut tally = UnitTally::default();
-            let sink = &mut CountingSink;
+            let sink = &mut DiscardSink;
             let found = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
-            let says = found.faults.into_iter().flat_map(|(.., says)| says);
-            texts.extend(says.take(4));
-            texts.extend(EtcdText::any_of(GARBAGE));
+            let messages = found.faults.into_iter().flat_map(|(.., messages)| messages);
+            texts.extend(messages.take(4));
+            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
         PageKind::Branch => {
-            let count = fitting(&page, header.count, BranchElement::BYTES);
+            let count = elements_that_fit(&page, header.count, BranchElement::BYTES);
             let mut previous = None;
             for index in 0..count {
                 let element = BranchElement::parse(&page, index);
@@ -50,18 +50,19 @@ pub(crate) fn says_of_cut_page(
                     break;
                 };
                 let fault = order_fault(index, key, previous, from, to);
-                let says = fault
-                    .and_then(|kind| dies::key_order(&kind, PageKind::Branch, element.child, key));
-                texts.extend(says);
+                let messages = fault.and_then(|kind| {
+                    panic_messages::key_order(&kind, PageKind::Branch, element.child, key)
+                });
+                texts.extend(messages);
                 previous = Some(key);
                 if texts.len() > 4 {
                     break;
                 }
             }
-            texts.extend(dies::child_on_meta_page());
+            texts.extend(panic_messages::child_on_meta_page());
             // Read as a branch, page 0 has a first child far beyond the end of the file.
-            texts.extend(EtcdText::beyond_file());
-            texts.extend(EtcdText::any_of(GARBAGE));
+            texts.extend(EtcdMessage::beyond_file());
+            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
         _ => {}
     }
@@ -74,7 +75,7 @@ pub(crate) fn says_of_cut_page(
 
 /// The messages that zeroed records cause, in the order of etcd's start: the page walk, decoding,
 /// and the first write.
-const GARBAGE: &[&str] = &[
+const ZEROED_RECORD_MESSAGES: &[&str] = &[
     "than previous element",
     "than key of the next element in ancestor",
     "out of range",
@@ -84,17 +85,17 @@ const GARBAGE: &[&str] = &[
 ];
 
 /// Returns the page padded with zeros, as a memory map shows it.
-fn padded(ground: &Ground<'_>, id: u64) -> Option<Vec<u8>> {
-    let page_bytes = Some(ground.page_bytes).filter(|bytes| *bytes <= MOST_BYTES)?;
-    let offset = ground.offset(id);
-    let held = ground.source.len().checked_sub(offset)?.min(page_bytes);
+fn padded(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
+    let page_bytes = Some(context.page_bytes).filter(|bytes| *bytes <= MAX_PAGE_BYTES)?;
+    let offset = context.offset(id);
+    let held = context.source.len().checked_sub(offset)?.min(page_bytes);
     let mut page = vec![0; usize::try_from(page_bytes).ok()?];
     let part = page.get_mut(..usize::try_from(held).ok()?)?;
-    ground.source.read_exact_at(offset, part).ok()?;
+    context.source.read_exact_at(offset, part).ok()?;
     Some(page)
 }
 
-fn fitting(page: &[u8], count: u16, element_bytes: usize) -> u16 {
+fn elements_that_fit(page: &[u8], count: u16, element_bytes: usize) -> u16 {
     let room = page.len().saturating_sub(PAGE_HEADER_BYTES) / element_bytes;
     u16::try_from(room).unwrap_or(u16::MAX).min(count)
 }

@@ -3,7 +3,7 @@
 //! Identifies lost data. It searches damaged and unlinked pages for records in the unreachable key
 //! ranges, and then excludes those that the tree still provides.
 
-mod found;
+mod found_records;
 mod leaves;
 mod lost;
 mod readable;

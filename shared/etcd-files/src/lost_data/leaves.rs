@@ -4,12 +4,12 @@
 //! written, so a copy in such a page is the record itself.
 
 use crate::Progress;
-use crate::check::Ground;
+use crate::check::WalkContext;
 use crate::layout::{KeyValue, LeafElement, PageHeader, Revision};
 use crate::window::Window;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
-const MOST_SEARCHED: u64 = 1 << 26;
+const MAX_SEARCHED_PAGES: u64 = 1 << 26;
 /// The most overflow pages that are read with one page, whose header may be wrong.
 const MAX_PAGES: u64 = 1024;
 /// The bytes of a record that are enough for its key and the start of its value.
@@ -18,17 +18,20 @@ const HEAD_BYTES: u64 = 4096;
 const STEP_PAGES: u64 = 4096;
 
 /// The pages that can hold records. Reports progress while it is consumed.
-pub(super) fn pages<'g>(ground: &'g Ground<'_>) -> impl Iterator<Item = u64> + 'g {
-    let end = ground.high_water.min(ground.file_pages).min(MOST_SEARCHED);
+pub(super) fn pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
+    let end = context
+        .high_water
+        .min(context.file_pages)
+        .min(MAX_SEARCHED_PAGES);
     (2..end).inspect(|page| {
         if page % STEP_PAGES == 0 {
-            (ground.progress)(Progress::Bytes(STEP_PAGES * ground.page_bytes));
+            (context.progress)(Progress::Bytes(STEP_PAGES * context.page_bytes));
         }
     })
 }
 
 pub(super) struct LeafReader<'g, 'a> {
-    ground: &'g Ground<'a>,
+    context: &'g WalkContext<'a>,
     window: Window<'a>,
     /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
     /// file is enough unless their headers are wrong.
@@ -36,11 +39,11 @@ pub(super) struct LeafReader<'g, 'a> {
 }
 
 impl<'g, 'a> LeafReader<'g, 'a> {
-    pub(super) fn new(ground: &'g Ground<'a>) -> Self {
+    pub(super) fn new(context: &'g WalkContext<'a>) -> Self {
         Self {
-            ground,
-            window: Window::new(ground.source),
-            left: ground.source.len(),
+            context,
+            window: Window::new(context.source),
+            left: context.source.len(),
         }
     }
 
@@ -85,9 +88,9 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         }
         let ends = elements.map(|element| element.end().min(element.value_at() + HEAD_BYTES));
         let reach = ends.max()?;
-        let page_bytes = self.ground.page_bytes;
+        let page_bytes = self.context.page_bytes;
         let pages = (u64::from(header.overflow) + 1)
-            .min(self.ground.file_pages - page)
+            .min(self.context.file_pages - page)
             .min(MAX_PAGES);
         let more = reach.min(pages * page_bytes).saturating_sub(page_bytes);
         let more = if more <= self.left { more } else { 0 };
@@ -96,8 +99,8 @@ impl<'g, 'a> LeafReader<'g, 'a> {
     }
 
     fn read(&mut self, page: u64, more_bytes: u64) -> Option<&[u8]> {
-        let bytes = length(self.ground.page_bytes + more_bytes);
-        self.window.read(self.ground.offset(page), bytes).ok()
+        let bytes = length(self.context.page_bytes + more_bytes);
+        self.window.read(self.context.offset(page), bytes).ok()
     }
 }
 

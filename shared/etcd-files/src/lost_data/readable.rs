@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::found::{Found, Place};
-use crate::check::{BucketTree, Ground, Mode, Sink, Walker, run_units};
+use super::found_records::{FoundRecords, RevisionId};
+use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, run_units};
 use crate::fault::FaultKind;
 use crate::layout::{KeyValue, Revision};
 use crate::{Part, Progress};
@@ -12,13 +12,13 @@ use crate::{Part, Progress};
 #[derive(Default)]
 pub(super) struct Readable {
     /// The found records that are also reachable.
-    pub(super) records: HashSet<Place>,
+    pub(super) records: HashSet<RevisionId>,
     /// The newest reachable revision of each key, by the key's number.
-    pub(super) newest: HashMap<usize, Place>,
+    pub(super) newest: HashMap<usize, RevisionId>,
 }
 
 impl Readable {
-    fn note(&mut self, key: usize, place: Place) {
+    fn note(&mut self, key: usize, place: RevisionId) {
         let newest = self.newest.entry(key).or_insert(place);
         *newest = place.max(*newest);
     }
@@ -32,7 +32,7 @@ impl Readable {
 }
 
 struct ReadableSink<'f> {
-    found: &'f Found,
+    found: &'f FoundRecords,
     readable: Readable,
 }
 
@@ -52,21 +52,21 @@ impl Sink for ReadableSink<'_> {
 
 /// Compares the found records with the reachable part of the bucket `key`.
 pub(super) fn read_again(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     bucket: &BucketTree,
-    found: &Found,
+    found: &FoundRecords,
     threads: usize,
 ) -> Readable {
     let make = || ReadableSink {
         found,
         readable: Readable::default(),
     };
-    (ground.progress)(Progress::Begins {
+    (context.progress)(Progress::Begins {
         part: Part::Readable,
-        bytes: ground.source.len(),
+        bytes: context.source.len(),
     });
-    ground.again.clear();
-    let mut walker = Walker::new(ground, Mode::Reread);
+    context.revisited.clear();
+    let mut walker = Walker::new(context, Mode::Reread);
     let name = (bucket.name.as_str(), bucket.order);
     let sinks = if bucket.root == 0 {
         let mut sink = make();
@@ -74,12 +74,12 @@ pub(super) fn read_again(
         vec![sink]
     } else {
         let depth = if threads > 1 {
-            bucket.cut_depth(ground)
+            bucket.split_depth(context)
         } else {
             0
         };
-        let (units, _) = walker.cut(name.0, name.1, &bucket.root_unit(), depth);
-        run_units(ground, Mode::Reread, name, &units, threads, |_| true, make).sinks
+        let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
+        run_units(context, Mode::Reread, name, &units, threads, |_| true, make).sinks
     };
     let mut readable = Readable::default();
     for sink in sinks {

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::database::DbReport;
 use crate::fault::{FileFault, Verdict};
-use crate::raftsnap::RaftSnapshot;
+use crate::raft_snapshot::RaftSnapshot;
 use crate::wal::WalReport;
 
 /// The result of checking all the files at a path.

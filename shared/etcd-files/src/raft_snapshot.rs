@@ -68,7 +68,7 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
         conf_state: None,
         fault: None,
     };
-    let says = [
+    let messages = [
         "snap: crc mismatch",
         "crc mismatch",
         "failed to read a snap file",
@@ -91,18 +91,18 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
         }
         Ok(Read::Crc { stored, computed }) => {
             let kind = FileFaultKind::SnapshotCrc { stored, computed };
-            snapshot.fault = Some(FileFault::new(kind).of(name).says(&says));
+            snapshot.fault = Some(FileFault::new(kind).of(name).with_messages(&messages));
         }
         Ok(Read::Broken(why)) => {
             let kind = FileFaultKind::SnapshotBroken {
                 why: why.to_owned(),
             };
-            let says = [
+            let messages = [
                 "failed to read a snap file",
                 "snap: empty snapshot",
                 "unexpected EOF",
             ];
-            snapshot.fault = Some(FileFault::new(kind).of(name).says(&says));
+            snapshot.fault = Some(FileFault::new(kind).of(name).with_messages(&messages));
         }
         Err(error) => {
             let kind = FileFaultKind::Unreadable {

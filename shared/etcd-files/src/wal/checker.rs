@@ -2,10 +2,10 @@
 
 use prost::Message as _;
 
-use super::behind::record_within;
 use super::frame::{Frame, LENGTH_BYTES, frame_at, is_torn};
 use super::identity::{WalIdentity, parse_metadata};
 use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
+use super::record_search::record_within;
 use super::report::{EntryPosition, HardState, SegmentReport};
 use crate::fault::{FileFault, FileFaultKind};
 use crate::source::Source;
@@ -13,7 +13,7 @@ use crate::window::Window;
 
 /// The number of recent snapshot records that are always kept. Older ones may be dropped.
 const MAX_SNAPSHOTS: usize = 4096;
-/// The number of entry gaps that are kept for [`Chain::finish`].
+/// The number of entry gaps that are kept for [`WalChecker::finish`].
 const MAX_GAPS: usize = 64;
 /// The size that etcd preallocates for a segment.
 const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
@@ -26,7 +26,7 @@ const RECORDS_BEHIND_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Checks consecutive segments and their running checksum, as etcd's decoder does.
 #[derive(Debug, Default)]
-pub(crate) struct Chain {
+pub(crate) struct WalChecker {
     crc: u32,
     metadata: Option<Vec<u8>>,
     pub(crate) identity: Option<WalIdentity>,
@@ -43,7 +43,7 @@ pub(crate) struct Chain {
     pub(crate) is_broken: bool,
 }
 
-impl Chain {
+impl WalChecker {
     /// Reads one segment; `is_last` when none follows.
     pub(crate) fn read(&mut self, name: &str, source: &dyn Source, is_last: bool) -> SegmentReport {
         let mut window = Window::new(source);
@@ -83,8 +83,8 @@ impl Chain {
                 Frame::TooLong { bytes, left } => {
                     let kind = FileFaultKind::RecordTooLong { bytes, left };
                     // etcd 3.4 fails. Later releases treat it as a torn record.
-                    let says = ["max entry size limit exceeded", "unexpected EOF"];
-                    self.stop(kind, name, offset, &says);
+                    let messages = ["max entry size limit exceeded", "unexpected EOF"];
+                    self.stop(kind, name, offset, &messages);
                 }
                 Frame::Short => {
                     let why = "the segment ends within a record".to_owned();
@@ -133,11 +133,12 @@ impl Chain {
             // A gap is normal if a snapshot from the leader covers it.
             if found > newest.saturating_add(1) {
                 let fault = FileFault::new(FileFaultKind::EntryGap { after, found });
-                let says = [
+                let messages = [
                     "slice bounds out of range",
                     "wal: slice bounds out of range",
                 ];
-                self.faults.push(fault.of(&name).at(offset).says(&says));
+                self.faults
+                    .push(fault.of(&name).at(offset).with_messages(&messages));
             }
         }
         let last = self.last.map_or(newest, |last| last.index.max(newest));
@@ -150,7 +151,8 @@ impl Chain {
                 last_index: last,
             };
             let text = format!("state.commit {} is out of range", state.commit);
-            self.faults.push(FileFault::new(kind).says(&[&text]));
+            self.faults
+                .push(FileFault::new(kind).with_messages(&[&text]));
         }
     }
 
@@ -230,8 +232,8 @@ impl Chain {
         self.identity = self.identity.or_else(|| parse_metadata(data));
         let head = data.get(..4096).unwrap_or(data);
         if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
-            let says = ["wal: conflicting metadata found"];
-            self.stop(FileFaultKind::MetadataConflict, name, offset, &says);
+            let messages = ["wal: conflicting metadata found"];
+            self.stop(FileFaultKind::MetadataConflict, name, offset, &messages);
         }
         true
     }
@@ -313,9 +315,13 @@ impl Chain {
         }
     }
 
-    fn stop(&mut self, kind: FileFaultKind, name: &str, offset: u64, says: &[&str]) {
-        self.faults
-            .push(FileFault::new(kind).of(name).at(offset).says(says));
+    fn stop(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
+        self.faults.push(
+            FileFault::new(kind)
+                .of(name)
+                .at(offset)
+                .with_messages(messages),
+        );
         self.is_broken = true;
     }
 }

@@ -7,27 +7,27 @@ use std::time::SystemTime;
 use super::layout::{Files, names_in};
 
 /// A file's size and modification time.
-type Stamp = (u64, Option<SystemTime>);
+type FileVersion = (u64, Option<SystemTime>);
 
 /// Detects changes to a member's files during a check. It covers the log and the raft snapshots,
 /// which a running member writes even while its database is idle.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Stamps(BTreeMap<String, Stamp>);
+pub(super) struct FileVersions(BTreeMap<String, FileVersion>);
 
-impl Stamps {
+impl FileVersions {
     pub(super) fn of(files: &Files) -> Self {
-        let mut stamps = Self::default();
+        let mut versions = Self::default();
         for dir in [&files.snap_dir, &files.wal_dir].into_iter().flatten() {
             // The check itself reports a directory that cannot be listed.
             for name in names_in(dir).unwrap_or_default() {
                 // Ignore files that the check does not read, such as preallocated `.tmp` segments.
                 let is_read = name == "db" || name.ends_with(".snap.db");
                 if is_read || name.ends_with(".snap") || name.ends_with(".wal") {
-                    stamps.add(dir, name);
+                    versions.add(dir, name);
                 }
             }
         }
-        stamps
+        versions
     }
 
     fn add(&mut self, dir: &Path, name: String) {
@@ -38,7 +38,7 @@ impl Stamps {
 
     /// Returns the names of the files that were added, removed or changed.
     pub(super) fn changes_to(&self, now: &Self) -> Vec<String> {
-        let names: std::collections::BTreeSet<_> = self.0.keys().chain(now.0.keys()).collect();
+        let names: std::collections::BTreeSet<_> = self.0.keys().checker(now.0.keys()).collect();
         names
             .into_iter()
             .filter(|name| self.0.get(*name) != now.0.get(*name))

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::found::{Found, Record};
+use super::found_records::{FoundRecords, Record};
 use super::readable::{Readable, read_again};
 use super::search::search;
-use crate::check::{Lost, show_key};
+use crate::check::{LostRange, format_key};
 use crate::mvcc::{Resource, resource_of};
 use crate::report::{LostData, LostResource};
 use crate::state::Walk;
@@ -18,7 +18,7 @@ const MAX_OTHER_KEYS: usize = 50;
 /// Identifies the data that a walk could not reach.
 pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
-    let mut ranges: Vec<&Lost> = walk
+    let mut ranges: Vec<&LostRange> = walk
         .lost
         .iter()
         .filter(|lost| lost.bucket == "key")
@@ -45,10 +45,10 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
     if ranges.is_empty() {
         return data;
     }
-    let mut found = search(&walk.ground, &ranges);
+    let mut found = search(&walk.context, &ranges);
     let mut readable = Readable::default();
     if let Some(bucket) = walk.key.as_ref().filter(|_| !found.records().is_empty()) {
-        readable = read_again(&walk.ground, bucket, &found, threads);
+        readable = read_again(&walk.context, bucket, &found, threads);
         // Records that are still readable from a damaged page are not lost.
         for place in &readable.records {
             found.forget(*place);
@@ -59,7 +59,7 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
 }
 
 /// Names the keys whose newest revision is gone, and counts those that lost only older ones.
-fn name_keys(found: &Found, readable: &Readable, data: &mut LostData) {
+fn name_keys(found: &FoundRecords, readable: &Readable, data: &mut LostData) {
     let mut newest = HashMap::new();
     for (&place, &Record { key, is_deletion }) in found.records() {
         let held = newest.entry(key).or_insert((place, is_deletion));
@@ -82,7 +82,7 @@ fn name_keys(found: &Found, readable: &Readable, data: &mut LostData) {
                 entry.1.push(resource);
             }
         } else if data.other_keys.len() < MAX_OTHER_KEYS {
-            data.other_keys.push(show_key("", key));
+            data.other_keys.push(format_key("", key));
         }
     }
     data.resources = resources

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::Builder;
 
-use super::ground::{Ground, Lost};
+use super::context::{LostRange, WalkContext};
 use super::leaf::Sink;
 use super::unit::{Unit, UnitTally};
 use super::walker::{Mode, Walker};
@@ -13,11 +13,11 @@ use crate::fault::FaultLog;
 const RUNS_PER_THREAD: usize = 16;
 
 /// The combined results of all threads.
-pub(crate) struct Walked<K> {
+pub(crate) struct WalkResults<K> {
     /// One per unit, in key order.
     pub(crate) tallies: Vec<UnitTally>,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
     /// The names of nested buckets, which etcd never creates.
     pub(crate) nested: Vec<Vec<u8>>,
     pub(crate) sinks: Vec<K>,
@@ -25,22 +25,22 @@ pub(crate) struct Walked<K> {
 
 /// Walks the `wanted` units in parallel. Each thread gets its own sink from `make`.
 pub(crate) fn run_units<K: Sink>(
-    ground: &Ground<'_>,
+    context: &WalkContext<'_>,
     mode: Mode,
     (name, order): (&str, u32),
     units: &[Unit],
     threads: usize,
     wanted: impl Fn(usize) -> bool + Sync,
     make: impl Fn() -> K + Sync,
-) -> Walked<K> {
+) -> WalkResults<K> {
     if mode == Mode::Reread {
-        ground.again.clear();
+        context.revisited.clear();
     }
     // Batch adjacent units, so that one thread's read-ahead is not read again by another.
     let run = (units.len() / (threads.max(1) * RUNS_PER_THREAD)).max(1);
     let next = AtomicUsize::new(0);
     let work = || {
-        let mut walker = Walker::new(ground, mode);
+        let mut walker = Walker::new(context, mode);
         let mut sink = make();
         let mut tallies = Vec::new();
         loop {
@@ -71,7 +71,7 @@ pub(crate) fn run_units<K: Sink>(
         }
         results
     });
-    let mut walked = Walked {
+    let mut walked = WalkResults {
         tallies: vec![UnitTally::default(); units.len()],
         faults: FaultLog::default(),
         lost: Vec::new(),

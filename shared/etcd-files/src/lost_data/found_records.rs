@@ -10,24 +10,24 @@ const MAX_KEY_BYTES: usize = 16 * 1024 * 1024;
 const MAX_RECORDS: usize = 500_000;
 
 /// Main and sub revision.
-pub(super) type Place = (i64, i64);
+pub(super) type RevisionId = (i64, i64);
 
 /// The distinct records that a search found, and their keys.
 #[derive(Default)]
-pub(super) struct Found {
-    records: HashMap<Place, Record>,
+pub(super) struct FoundRecords {
+    records: HashMap<RevisionId, Record>,
     keys: HashMap<Vec<u8>, usize>,
     key_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Record {
-    /// The number that [`Found`] assigned to the record's key.
+    /// The number that [`FoundRecords`] assigned to the record's key.
     pub(super) key: usize,
     pub(super) is_deletion: bool,
 }
 
-impl Found {
+impl FoundRecords {
     pub(super) fn is_full(&self) -> bool {
         self.keys.len() >= MAX_KEYS
             || self.key_bytes >= MAX_KEY_BYTES
@@ -57,15 +57,15 @@ impl Found {
         self.keys.get(key).copied()
     }
 
-    pub(super) fn has(&self, place: Place) -> bool {
+    pub(super) fn has(&self, place: RevisionId) -> bool {
         self.records.contains_key(&place)
     }
 
-    pub(super) fn forget(&mut self, place: Place) {
+    pub(super) fn forget(&mut self, place: RevisionId) {
         self.records.remove(&place);
     }
 
-    pub(super) fn records(&self) -> &HashMap<Place, Record> {
+    pub(super) fn records(&self) -> &HashMap<RevisionId, Record> {
         &self.records
     }
 
