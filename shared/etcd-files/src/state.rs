@@ -68,7 +68,6 @@ fn walk_once<'a>(
     let context = WalkContext::new(source, meta, progress);
     let RootBucket {
         buckets,
-        root,
         mut faults,
         mut lost,
     } = walk_root_bucket(&context, meta);
@@ -187,7 +186,6 @@ fn walk_once<'a>(
         snapshot_status_hash: status_hash,
         identity,
     };
-    let _ = root;
     Walk {
         context,
         state,

@@ -40,7 +40,6 @@ pub(crate) struct BucketTree {
 #[derive(Debug, Default)]
 pub(crate) struct RootBucket {
     pub(crate) buckets: Vec<BucketTree>,
-    pub(crate) root: UnitTally,
     pub(crate) faults: FaultLog,
     pub(crate) lost: Vec<LostRange>,
 }
@@ -63,9 +62,8 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
         path: Box::new([]),
         above: 0,
     };
-    let tally = walker.walk("", 0, &root, &mut OnlyBuckets);
+    walker.walk("", 0, &root, &mut OnlyBuckets);
     let mut root_bucket = RootBucket {
-        root: tally,
         lost: walker.lost,
         ..RootBucket::default()
     };
