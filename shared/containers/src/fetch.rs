@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use docker_client::{Engine, EngineError, Reply};
+use docker_client::{Engine, EngineError, Reply, segment};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
@@ -75,7 +75,10 @@ async fn sources_of(
         facts.podman |= reply
             .server
             .is_some_and(|server| server.starts_with("Libpod"));
-        let container = retain_keys(reply.json, &CONTAINER_FIELDS);
+        let mut container = retain_keys(reply.json, &CONTAINER_FIELDS);
+        if facts.podman {
+            add_bounding_capabilities(engine, &mut container).await;
+        }
         let image = images.get(text(&container, "Image")).cloned().flatten();
         let image_now = match (&image, container.pointer("/Config/Image")) {
             (Some(image), Some(Value::String(word))) if !names_image(word, image) => {
@@ -92,6 +95,20 @@ async fn sources_of(
         });
     }
     Ok(sources)
+}
+
+/// Adds the granted capabilities, which only Podman's own API reports. If the call fails, they are
+/// inferred from `CapDrop` instead.
+async fn add_bounding_capabilities(engine: &Engine, container: &mut Value) {
+    let path = format!(
+        "/v4.0.0/libpod/containers/{}/json",
+        segment(text(container, "Id"))
+    );
+    if let Ok(native) = engine.get_json(&path).await
+        && let Some(fields) = container.as_object_mut()
+    {
+        fields.insert("BoundingCaps".to_owned(), native["BoundingCaps"].clone());
+    }
 }
 
 /// Fetches the containers' images by ID. A removed image maps to `None`.

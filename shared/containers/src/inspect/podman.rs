@@ -101,7 +101,7 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 
 /// Podman 4.3 reports capabilities relative to Docker's defaults, so those in
 /// [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not at all if the user added them.
-/// Newer versions omit them by default. Saved output has no version, so it needs other evidence.
+/// Newer versions omit them by default, so their absence alone does not show that they were added.
 fn capabilities(host: &mut Map<String, Value>, source: &Source) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
@@ -111,10 +111,9 @@ fn capabilities(host: &mut Map<String, Value>, source: &Source) {
         .collect();
     let may_have = |name: &str| match source.container.get("BoundingCaps") {
         Some(granted) => texts(granted).into_iter().any(|one| bare(one) == name),
-        None if source.engine.is_saved_podman() => all
+        None => all
             .iter()
             .any(|one| DOCKER_ONLY_CAPABILITIES.contains(&one.as_str())),
-        None => true,
     };
     if !flag(of(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
@@ -195,4 +194,34 @@ pub(super) fn fresh_volumes(
         }
     }
     host.insert("Binds".to_owned(), json!(kept));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_capability_is_added_only_with_evidence() {
+        for (container, dropped, added) in [
+            (json!({}), json!([]), json!([])),
+            (
+                json!({}),
+                json!(["AUDIT_WRITE", "MKNOD"]),
+                json!(["NET_RAW"]),
+            ),
+            (
+                json!({"BoundingCaps": ["CAP_MKNOD"]}),
+                json!([]),
+                json!(["MKNOD"]),
+            ),
+        ] {
+            let source = Source {
+                container,
+                ..Source::default()
+            };
+            let mut host = Map::from_iter([("CapDrop".to_owned(), dropped)]);
+            capabilities(&mut host, &source);
+            assert_eq!(host["CapAdd"], added);
+        }
+    }
 }
