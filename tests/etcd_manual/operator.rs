@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! An operator who does what the first finding says, and always takes the first choice.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use lab::{OF_THE_MACHINE, Output, PATIENCE, until, user_command};
+use serde_json::Value;
+
+use crate::site::{NODES, Site};
+
+const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
+const MAX_ROUNDS: usize = 3;
+/// A dry run can lead to the run, and that to the command which gives consent.
+const MAX_REFERRALS: usize = 3;
+/// How long a started member may take to change the report.
+const EFFECT: Duration = Duration::from_secs(30);
+const REFUSED: i32 = 3;
+const PLANNED: i32 = 4;
+
+pub struct Operator<'a> {
+    site: &'a Site,
+    home: tempfile::TempDir,
+    path: String,
+    /// The health check that was printed last.
+    check: String,
+    transcript: File,
+    pub has_accepted_loss: bool,
+}
+
+/// A report without the findings that the load on the test machine causes.
+struct Report {
+    findings: Vec<Value>,
+    is_healthy: bool,
+}
+
+impl Report {
+    /// What must change from one round to the next.
+    fn advice(&self) -> String {
+        let line = |it: &Value| {
+            format!(
+                "{} {} {}\n",
+                it["id"], it["subject"]["name"], it["remedy"]["commands"]
+            )
+        };
+        self.findings.iter().map(line).collect()
+    }
+}
+
+impl<'a> Operator<'a> {
+    pub fn new(site: &'a Site, named: &[usize], transcript: &Path) -> Self {
+        let health = lab::built(
+            REPLACE.as_ref(),
+            "kubectl-etcd_health",
+            "kubectl-etcd-health",
+        )
+        .unwrap();
+        let (kubectl, ssh) = (
+            lab::setup::kubectl().unwrap(),
+            site.node(0).lab.join("bin/ssh"),
+        );
+        let directories =
+            [health, kubectl, ssh].map(|it| it.parent().unwrap().display().to_string());
+        let access = named
+            .iter()
+            .map(|node| format!(" --ssh ubuntu@{}", site.node(*node).address));
+        Self {
+            site,
+            home: tempfile::tempdir().unwrap(),
+            path: format!(
+                "{}:{}",
+                directories.join(":"),
+                std::env::var("PATH").unwrap()
+            ),
+            check: format!("kubectl etcd-health{}", access.collect::<String>()),
+            transcript: File::create(transcript).unwrap(),
+            has_accepted_loss: false,
+        }
+    }
+
+    pub fn note(&self, text: &str) {
+        writeln!(&self.transcript, "{text}").unwrap();
+    }
+
+    fn shell(&self, line: &str) -> Output {
+        let mut shell = user_command("timeout", self.home.path());
+        shell
+            .current_dir(self.home.path())
+            .env("PATH", &self.path)
+            .env("ETCDCTL_DIAL_TIMEOUT", "4s");
+        Output::of(shell.args([&PATIENCE.as_secs().to_string(), "sh", "-c", line]))
+    }
+
+    fn report(&self) -> Result<Report, String> {
+        let output = self.shell(&format!("{} -o json", self.check));
+        let report: Value = serde_json::from_str(&output.stdout).map_err(|_| output.stderr)?;
+        let mut findings = report["findings"].as_array().ok_or(output.stdout)?.clone();
+        findings.retain(|it| {
+            it["severity"] != "info" && OF_THE_MACHINE.iter().all(|id| it["id"] != *id)
+        });
+        Ok(Report {
+            is_healthy: findings.is_empty() && report["quorum"]["healthy_voters"] == NODES.len(),
+            findings,
+        })
+    }
+
+    /// Waits until two checks in a row give the same advice.
+    pub fn wait_until_settled(&self) {
+        let mut previous = None;
+        let settled = until("a steady report", PATIENCE, || {
+            let advice = self.report()?.advice();
+            (previous.replace(advice.clone()).as_ref() == Some(&advice))
+                .then_some(())
+                .ok_or(advice)
+        });
+        settled.unwrap();
+    }
+
+    /// Returns the findings that were followed until the cluster was healthy.
+    pub fn follow_reports(&mut self) -> Vec<String> {
+        let (mut seen, mut followed) = (Vec::new(), Vec::new());
+        loop {
+            let report = until("a healthy report or new advice", EFFECT, || {
+                let report = self.report()?;
+                let has_advice = report
+                    .findings
+                    .first()
+                    .is_some_and(|it| !commands(it).is_empty());
+                let is_new =
+                    has_advice && !seen.contains(&report.advice()) && seen.len() < MAX_ROUNDS;
+                match report.is_healthy || is_new {
+                    true => Ok(report),
+                    false => Err(report.advice()),
+                }
+            });
+            let report = report.unwrap_or_else(|error| {
+                self.run(&self.check);
+                panic!("after {followed:?}: {error}")
+            });
+            let Some(first) = report.findings.first() else {
+                return followed;
+            };
+            self.note(&format!(
+                "# Round {}\n{}{first:#}",
+                seen.len() + 1,
+                report.advice()
+            ));
+            // The text report shows these as one finding.
+            let mut done = Vec::new();
+            for finding in report.findings.iter().filter(|it| it["id"] == first["id"]) {
+                self.has_accepted_loss |= finding["remedy"]["choices"][0]["loses"].is_string();
+                self.follow_text(finding);
+                for command in commands(finding) {
+                    if !done.contains(&command) {
+                        self.paste(command, MAX_REFERRALS);
+                        done.push(command);
+                    }
+                }
+            }
+            followed.push(first["id"].as_str().unwrap().to_owned());
+            seen.push(report.advice());
+            self.wait_until_settled();
+        }
+    }
+
+    /// Health prints no command that deletes the operator's files or edits a missing setting, so
+    /// these two instructions are followed with the path or the value that the finding gives.
+    fn follow_text(&self, finding: &Value) {
+        let (node, text) = (NODES[2], finding["remedy"]["text"].as_str().unwrap());
+        if let Some(rest) = text.strip_prefix("Set `--") {
+            let (flag, value) = rest.split('`').next().unwrap().split_once('=').unwrap();
+            let set = self.site.configure(node, |settings| {
+                settings.insert(flag.to_owned(), value.to_owned());
+            });
+            set.unwrap();
+        }
+        let mut evidence = finding["evidence"].as_array().unwrap().iter();
+        if let Some(largest) = evidence.find(|it| it["source"] == "largest entries beside the data")
+        {
+            let path = largest["text"].as_str().unwrap().split('"').nth(1).unwrap();
+            assert_eq!(path, "/var/lib/etcd/old backup.tar");
+            self.site.shell(node, &format!("rm '{path}'")).unwrap();
+        }
+    }
+
+    fn run(&self, line: &str) -> Output {
+        self.note(&format!("$ {line}"));
+        let output = self.shell(line);
+        self.note(&format!(
+            "{}{}# Exit code {:?}",
+            output.stdout, output.stderr, output.code
+        ));
+        output
+    }
+
+    /// Runs a command, and the commands to which it refers.
+    fn paste(&mut self, command: &str, referrals: usize) {
+        if command.starts_with("kubectl etcd-health --") {
+            return command.clone_into(&mut self.check);
+        }
+        let is_dry_run = command.contains(" --dry-run");
+        let needs_yes = command.starts_with("kubectl etcd-replace")
+            && !is_dry_run
+            && !command.contains(" --yes");
+        self.has_accepted_loss |= gives_consent(command);
+        let output = self.run(&format!(
+            "{command}{}",
+            if needs_yes { " --yes" } else { "" }
+        ));
+        let text = format!("{}{}", output.stdout, output.stderr);
+        let next = match output.code {
+            Some(0) if !is_dry_run => return,
+            Some(PLANNED) if is_dry_run => vec![command.replace(" --dry-run", "")],
+            Some(0) => first_choice(&text),
+            Some(REFUSED) => first_choice(&output.stderr),
+            code => panic!("`{command}` exited with {code:?}"),
+        };
+        let may_refer = is_dry_run || next.iter().any(|it| gives_consent(it));
+        assert!(
+            may_refer && referrals > 0 && !next.is_empty(),
+            "`{command}` was refused"
+        );
+        for command in next {
+            self.paste(&command, referrals - 1);
+        }
+    }
+}
+
+fn gives_consent(command: &str) -> bool {
+    command.contains(" --accept-") || command.contains(" --even-if-")
+}
+
+fn commands(finding: &Value) -> Vec<&str> {
+    let commands = finding["remedy"]["commands"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    commands.filter_map(Value::as_str).collect()
+}
+
+fn first_choice(output: &str) -> Vec<String> {
+    let lines = output
+        .lines()
+        .map(str::trim)
+        .take_while(|line| !line.starts_with("or choice"));
+    lines
+        .filter_map(|line| Some(line.strip_prefix("$ ")?.to_owned()))
+        .collect()
+}

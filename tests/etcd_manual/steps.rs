@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of the manual procedures, with etcd's own tools.
+
+use std::time::Duration;
+
+use lab::{PATIENCE, Result, until};
+
+use crate::site::{DATA, NODES, OWNER, Site, VOLUME};
+
+/// How long an operator repeats a promotion before concluding that the learner has failed.
+const PROMOTION: Duration = Duration::from_secs(8);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Action {
+    Remove,
+    Stop,
+    Wipe,
+    Add,
+    Configure,
+    Start,
+    Promote,
+    Restore,
+    Chown,
+    GiveToRoot,
+    FillDisk,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    pub action: Action,
+    pub node: usize,
+    pub flags: Vec<&'static str>,
+}
+
+impl Action {
+    /// The step with all of its flags.
+    pub fn on(self, node: usize) -> Step {
+        let identity = ["name", "initial-cluster", "initial-advertise-peer-urls"];
+        let flags = match self {
+            Self::Add => vec!["learner", "peer-urls"],
+            Self::Configure => [&identity[..], &["initial-cluster-state"]].concat(),
+            Self::Restore => [&identity[..], &["initial-cluster-token", "data-dir"]].concat(),
+            _ => Vec::new(),
+        };
+        Step {
+            action: self,
+            node,
+            flags,
+        }
+    }
+}
+
+impl Step {
+    pub fn run(&self, site: &Site) -> Result<()> {
+        let node = self.node;
+        let flags = self
+            .flags
+            .iter()
+            .map(|flag| format!("--{flag}={}", self.value(site, flag)));
+        match self.action {
+            Action::Remove => change_members(site, &["remove".to_owned(), site.member_id(node)]),
+            Action::Add => {
+                let words = ["add".to_owned(), self.value(site, "name")];
+                change_members(site, &words.into_iter().chain(flags).collect::<Vec<_>>())
+            }
+            Action::Promote => {
+                let words = ["promote".to_owned(), site.member_id(node)];
+                until("the promotion", PROMOTION, || {
+                    change_members(site, &words).map_err(|error| error.to_string())
+                })
+            }
+            Action::Stop => site.stop(node),
+            Action::Start => site.start(node),
+            Action::Configure => site.configure(node, |settings| {
+                for flag in Action::Configure.on(node).flags {
+                    settings.remove(flag);
+                }
+                settings.extend(
+                    self.flags
+                        .iter()
+                        .map(|flag| ((*flag).to_owned(), self.value(site, flag))),
+                );
+            }),
+            Action::Restore => {
+                // Without `--data-dir`, the result is written to the working directory.
+                let restore = site
+                    .etcdutl()
+                    .dir(site.node(node).data_dir())
+                    .args(["snapshot", "restore"]);
+                restore.arg(site.snapshot()).args(flags).ok().map(drop)
+            }
+            Action::Wipe => site.shell(node, &format!("mv {DATA} {DATA}.old")),
+            Action::Chown => site.shell(node, &format!("chown -R {OWNER} {VOLUME}")),
+            Action::GiveToRoot => site.shell(node, &format!("chown -R 0:0 {DATA}")),
+            Action::FillDisk => site.shell(
+                node,
+                &format!(
+                    "rm -f {DATA}/member/wal/*.tmp; ! cat /dev/zero > '{VOLUME}/old backup.tar'"
+                ),
+            ),
+        }
+    }
+
+    fn value(&self, site: &Site, flag: &str) -> String {
+        let node = site.node(self.node);
+        match flag {
+            "name" => node.name.clone(),
+            "learner" => "true".to_owned(),
+            "peer-urls" | "initial-advertise-peer-urls" => node.peer_url(),
+            "initial-cluster" => site.initial_cluster(NODES.len()),
+            "initial-cluster-state" => "existing".to_owned(),
+            "initial-cluster-token" => "restored".to_owned(),
+            "data-dir" => node.host_path(DATA).display().to_string(),
+            other => panic!("the flag {other} has no value"),
+        }
+    }
+}
+
+/// etcd rejects a change until its members have been connected for five seconds.
+fn change_members(site: &Site, words: &[String]) -> Result<()> {
+    let is_stopped_member_listed = || words[0] == "add" && site.members().len() == NODES.len();
+    until("a membership change", PATIENCE, || {
+        match site.etcdctl(0).arg("member").args(words).ok() {
+            Err(error)
+                if error.to_string().contains("unhealthy cluster")
+                    && !is_stopped_member_listed() =>
+            {
+                Err(error.to_string())
+            }
+            result => Ok(result.map(drop)),
+        }
+    })?
+}
