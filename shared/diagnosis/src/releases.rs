@@ -50,7 +50,7 @@ pub(crate) const PANICS_AFTER_REMOVAL: Releases = Releases(&[v3(5, 0)..v3(5, 1)]
 pub(crate) const PANICS_AFTER_LEARNER_REMOVAL: Releases = Releases(&[v3(6, 0)..v3(6, 4)]);
 /// Learners do not exist (before 3.4), their promotion may not be stored on every member
 /// (etcd#19557, #20793, #20967), or it is replayed incorrectly (etcd#20340).
-pub(crate) const UNSAFE_LEARNERS: Releases =
+pub const UNSAFE_LEARNERS: Releases =
     Releases(&[v3(0, 0)..v3(4, 0), v3(5, 0)..v3(5, 26), v3(6, 0)..v3(6, 4)]);
 /// Adds a member only while every voter is connected. Later releases need only a quorum of the
 /// enlarged cluster (etcd#21667, #21669).

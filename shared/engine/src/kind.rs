@@ -12,10 +12,18 @@ pub enum Kind {
     Recover,
     Remove,
     Defrag,
+    /// What `node` does with a learner.
+    Promote,
 }
 
 impl Kind {
-    pub const ALL: [Self; 4] = [Self::Node, Self::Recover, Self::Remove, Self::Defrag];
+    pub const ALL: [Self; 5] = [
+        Self::Node,
+        Self::Recover,
+        Self::Remove,
+        Self::Defrag,
+        Self::Promote,
+    ];
 
     /// The word for one run in messages.
     pub fn noun(self) -> &'static str {
@@ -24,6 +32,7 @@ impl Kind {
             Self::Recover => "recovery",
             Self::Remove => "removal",
             Self::Defrag => "defragmentation",
+            Self::Promote => "promotion",
         }
     }
 

@@ -39,6 +39,7 @@ steps! {
     Add "add": "waiting for etcd to accept the new member";
     Recreate "re-create": "waiting for the node to start etcd";
     Wait "wait": "waiting for the new member";
+    Promote "promote": "waiting for the leader to accept the promotion";
     Choose "choose": "waiting for the members' files";
     Replay "replay": "waiting for etcd to replay the log";
     Restore "restore": "waiting for the restore";

@@ -7,6 +7,7 @@
 pub mod backup;
 pub mod defrag;
 mod nodes;
+pub mod promote;
 pub mod recover;
 mod registry;
 pub mod remove;

@@ -8,6 +8,7 @@ use engine::journal::Run;
 use engine::{Environment, Kind, Operation, command};
 
 use crate::defrag::Defrag;
+use crate::promote::Promotion;
 use crate::recover::Recovery;
 use crate::remove::Removal;
 use crate::replace::Replacement;
@@ -97,6 +98,7 @@ impl Unfinished<'_> {
                     .await
             }
             Some((Kind::Defrag, run)) => driver.drive(Defrag::reopen(environment, run)).await,
+            Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
                 driver
                     .drive(Recovery::reopen(environment, run, destroyed))

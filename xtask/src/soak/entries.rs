@@ -329,6 +329,20 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_PROCEDURES_SOAK", "kubeadm")],
     },
     Entry {
+        name: "manual-procedures",
+        what: "a manual replacement, join and restore, stopped after each step or without a step or flag, and finished by following health, on systemd and Docker",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_manual",
+            "--",
+            "--nocapture",
+        ],
+        env: &[("ETCD_MANUAL_CASES", "all")],
+    },
+    Entry {
         name: "logs-fuzz",
         what: "seeded mutation fuzzing and property tests of the log reader",
         cargo: &["test", "--workspace", "--test", "saved_logs", "properties"],

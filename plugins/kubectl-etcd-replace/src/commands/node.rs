@@ -4,7 +4,7 @@ use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
 use engine::command::{self, Mode};
-use operations::replace::Replacement;
+use operations::replace::Repair;
 
 use crate::args::{ReplaceArgs, open};
 use crate::show::Format;
@@ -46,16 +46,14 @@ pub struct NodeArgs {
 
 pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
     let environment = args.replace.environment(printer)?;
-    let mut replacement = open(environment, async |it| {
-        let mut replacement = Replacement::open(it, &args.name).await?;
-        replacement.compare_logs().await;
-        Ok(replacement)
-    })
-    .await?;
+    let repair = open(environment, async |it| Repair::open(it, &args.name).await).await?;
     let mode = Mode {
         dry_run: args.dry_run,
         yes: args.yes,
         output: args.output,
     };
-    command::start(&mut replacement, mode).await
+    match repair {
+        Repair::Replace(mut replacement) => command::start(&mut *replacement, mode).await,
+        Repair::Promote(mut promotion) => command::start(&mut *promotion, mode).await,
+    }
 }

@@ -14,6 +14,7 @@ mod duration;
 mod environment;
 mod found;
 mod kube_task;
+pub(crate) mod mounts;
 mod named;
 mod nodes;
 mod one_cluster;

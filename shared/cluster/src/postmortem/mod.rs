@@ -6,7 +6,7 @@
 mod candidate;
 mod copy;
 mod evidence;
-mod mounts;
+
 mod place;
 mod read;
 #[cfg(test)]

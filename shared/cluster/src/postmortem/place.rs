@@ -10,8 +10,8 @@ use diagnosis::model::{ProcessKind, ProcessObservation};
 use serde_json::Value;
 
 use super::candidate::Candidate;
-use super::mounts::{mounts, on_node};
 use crate::access::DiscoveredNodes;
+use crate::access::mounts::{mounts, on_node};
 use crate::machine::Machine;
 
 /// A WAL segment names its member within this many bytes.

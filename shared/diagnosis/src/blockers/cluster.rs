@@ -47,15 +47,9 @@ fn learner(candidate: &Candidate<'_>) -> Option<Refusal> {
         .others()
         .find(|m| m.listed().is_some_and(is_learner))?;
     let (remedy, command) = if other.health.is_healthy() {
-        let promote = format!("member promote {}", other.id());
         (
             "Promote it first, or remove it.",
-            Some(
-                candidate
-                    .view
-                    .commands()
-                    .etcdctl(candidate.leader(), &promote),
-            ),
+            candidate.view.promotion(other).ok(),
         )
     } else {
         (
@@ -132,7 +126,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let all = candidate.view.compare_hashes(|_| true);
     let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
     if !all.differs() || (only_the_target && !candidate.survivor_hashes().differs()) {

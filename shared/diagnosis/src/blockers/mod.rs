@@ -9,6 +9,7 @@ mod cause_tests;
 mod cluster;
 mod membership;
 mod procedure;
+mod promotion;
 pub(crate) mod quorum;
 mod removal;
 #[cfg(test)]

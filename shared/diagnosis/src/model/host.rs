@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CertificateFacts, Termination};
+use super::{CertificateFacts, StorageFacts, Termination};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
@@ -19,6 +19,9 @@ pub struct HostFacts {
     pub unit: Option<String>,
     /// Only read for a static pod that has restarted.
     pub kubelet: Option<KubeletFacts>,
+    /// Only read for a process that is down or has logged an error about its files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageFacts>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -68,6 +68,9 @@ refusals! {
     TargetHealthy "target-healthy" override "--even-if-healthy":
         "the member is healthy",
         "Replacing a healthy member only adds risk. A member whose data differs from the majority does not count as healthy.";
+    LearnerNotReady "learner-not-ready":
+        "the learner cannot be promoted yet",
+        "A voter that is down or far behind raises the quorum without helping to reach it.";
     ProcessAbsent "process-absent":
         "the node has no etcd container or pod",
         "The new member reuses the configuration of the old one. Without it, join the node with the tools of your distribution.";

@@ -23,7 +23,10 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        if member.listed().is_none() && !self.is_former_member(member) {
+        if member.listed().is_none()
+            && !self.is_former_member(member)
+            && self.reason_to_join(member).is_none()
+        {
             return finding
                 .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
         }

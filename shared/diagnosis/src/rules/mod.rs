@@ -9,6 +9,8 @@ mod explain;
 mod family;
 mod grouping;
 mod histogram;
+mod host_faults;
+mod joins;
 mod outage;
 mod rule;
 mod skipped;
@@ -17,7 +19,7 @@ mod summary;
 mod tests;
 
 pub use assess::assess;
-pub(crate) use family::learners::is_stalled_learner;
+pub(crate) use family::learners::{has_caught_up, is_stalled_learner};
 pub(crate) use family::space::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};

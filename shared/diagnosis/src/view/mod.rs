@@ -9,6 +9,7 @@ mod hashes;
 pub(crate) mod health;
 mod identity;
 pub(crate) mod log_reading;
+mod missing;
 mod quorum;
 mod restored;
 mod revisions;
@@ -24,6 +25,7 @@ pub use health::{member_health, process_state};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
+pub use missing::MissingMember;
 pub use quorum::{followed_leader, quorum_size, tolerance};
 
 use crate::commands::Commands;

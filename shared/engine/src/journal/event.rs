@@ -126,6 +126,7 @@ pub enum Outcome {
     Recovered,
     Removed,
     Defragmented,
+    Promoted,
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The previous state was restored.
@@ -143,6 +144,7 @@ impl std::fmt::Display for Outcome {
             Self::Recovered => "recovered",
             Self::Removed => "removed",
             Self::Defragmented => "defragmented",
+            Self::Promoted => "promoted",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::Withdrawn => "withdrawn",

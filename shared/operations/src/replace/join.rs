@@ -18,6 +18,7 @@ use node::view::RuntimeState;
 
 use super::Replacement;
 use super::state::{ProcessState, ReplacementState};
+use crate::promote::request_promotion;
 use crate::steps::{OnCluster as _, OnMember as _};
 
 /// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.
@@ -240,7 +241,7 @@ async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(
             }
             // The leader rejects the promotion until the learner has caught up.
             Some(entry) if entry.is_started() && entry.is_learner => {
-                match promote(replacement, entry.id).await {
+                match request_promotion(replacement, entry.id).await {
                     Ok(()) => continue,
                     Err(Failure::Failed(error)) => not_promoted = Some(error),
                     Err(other) => return Err(other),
@@ -299,23 +300,6 @@ async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(
         progress.set_message(awaited);
         replacement.context.pause().await?;
     }
-}
-
-/// Only the leader can promote a learner when authentication is enabled.
-async fn promote(replacement: &Replacement, id: MemberId) -> Result<(), Failure> {
-    replacement.context.may_change().await?;
-    let (survivors, leader) = (replacement.state.survivors(), replacement.state.leader());
-    let client = match survivors.iter().find(|member| Some(member.id()) == leader) {
-        Some(leader) => {
-            replacement
-                .context
-                .cluster
-                .client(leader.endpoint())
-                .await?
-        }
-        None => replacement.context.survivor().await?,
-    };
-    Ok(client.member_promote(id).await.map(drop)?)
 }
 
 /// Stops a server that created its own cluster instead of joining, before clients write to it.

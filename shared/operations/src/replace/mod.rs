@@ -16,4 +16,6 @@ mod tests;
 mod verify;
 
 pub(crate) use open::Joiner;
+pub use open::Repair;
 pub use operation::Replacement;
+pub(crate) use verify::new_voter_fault;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use base::shell::quote;
+use diagnosis::blockers::Candidate;
 use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, definition_in, is_in_use, load_all};
@@ -20,6 +21,7 @@ use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
 use super::Replacement;
 use super::state::{ReplacementState, UnfinishedRun};
 use crate::Continuation;
+use crate::promote::Promotion;
 use crate::recover::unreplicated_writes;
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
@@ -35,13 +37,99 @@ pub(crate) struct Joiner {
     pub definition: MemberDefinition,
 }
 
+/// What `node` does with a member.
+pub enum Repair {
+    Replace(Box<Replacement>),
+    Promote(Box<Promotion>),
+}
+
+impl Repair {
+    /// A working learner is promoted, unless it is part of an unfinished replacement or the user
+    /// insists on replacing it.
+    pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
+        let found = Found::locate(environment.clone(), name, false).await?;
+        let candidate = Candidate::new(
+            ClusterView::new(&found.observation),
+            found.located.target.clone(),
+        );
+        if found.unfinished.is_none()
+            && !environment.options.overrides(RefusalId::TargetHealthy)
+            && let Some(run) = Promotion::run_for(&candidate, name, &environment.options)?
+        {
+            let promotion =
+                Promotion::new(environment, found.cluster, found.observation, run).await;
+            return Ok(Self::Promote(Box::new(promotion)));
+        }
+        let replacement = Replacement::on_node(found, name, false).await?;
+        let mut replacement = replacement.unless_overtaken(environment, name).await?;
+        replacement.compare_logs().await;
+        Ok(Self::Replace(Box::new(replacement)))
+    }
+}
+
+/// The member and its unfinished replacement, before its node is opened.
+struct Found {
+    environment: Environment,
+    cluster: Cluster,
+    observation: Observation,
+    named: String,
+    located: Located,
+    unfinished: Option<Run>,
+}
+
+impl Found {
+    async fn locate(
+        mut environment: Environment,
+        name: &str,
+        takes_over: bool,
+    ) -> Result<Self, ShownError> {
+        let mut runs = load_all(&environment.options.runs)?;
+        runs.retain(|run| run.operation == Kind::Node && run.is_unfinished());
+        let same_name = || runs.iter().filter(|run| run.is_called(name));
+        same_name().for_each(|run| environment.reach_node_of(run));
+        let cluster = environment.cluster();
+        let begun = same_name().find(|_| takes_over);
+        let hint = |observation: &Observation| {
+            // Both the entry and the container can be gone, if somebody has pruned the engine.
+            let is_here = |run: &&Run| is_of(&run.cluster, observation.cluster_id);
+            let run = begun.filter(|_| observation.has_current_list());
+            let rescue = run.filter(is_here).and_then(|run| rescue_hint(run, false));
+            rescue.or_else(|| missing_member_hint(observation, name))
+        };
+        let (observation, named, located) = target::locate(&cluster, name, begun, hint).await?;
+        let cluster_id = ClusterView::new(&observation).answering_cluster();
+        if let Some(begun) = begun {
+            check_same_cluster(&begun.member, &begun.cluster, cluster_id)?;
+        }
+        let unfinished =
+            begun.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
+        Ok(Self {
+            unfinished: unfinished.cloned(),
+            environment,
+            cluster,
+            observation,
+            named,
+            located,
+        })
+    }
+}
+
 impl Replacement {
     /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let replacement = Self::find(environment.clone(), name, false).await?;
-        let run = replacement.context.run();
-        if !is_finished_elsewhere(&run, &replacement.state) {
-            return Ok(replacement);
+        replacement.unless_overtaken(environment, name).await
+    }
+
+    /// Closes a run that another machine has finished, and opens a new one.
+    async fn unless_overtaken(
+        self,
+        environment: Environment,
+        name: &str,
+    ) -> Result<Self, ShownError> {
+        let run = self.context.run();
+        if !is_finished_elsewhere(&run, &self.state) {
+            return Ok(self);
         }
         let outcome = Outcome::Overtaken;
         Journal::open(&environment.options.runs, &run.run)?.write(Event::Finished { outcome })?;
@@ -50,7 +138,7 @@ impl Replacement {
 
     /// Compares the log of a member that is no longer listed with the cluster's. Only a command that is
     /// about to set this data aside needs that.
-    pub async fn compare_logs(&mut self) {
+    async fn compare_logs(&mut self) {
         let Self {
             context,
             state,
@@ -169,29 +257,29 @@ impl Replacement {
 
     /// With `takes_over`, `name` may also be a run id, or a member whose run began on another machine.
     async fn find(
-        mut environment: Environment,
+        environment: Environment,
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let mut runs = load_all(&environment.options.runs)?;
-        runs.retain(|run| run.operation == Kind::Node && run.is_unfinished());
-        let same_name = || runs.iter().filter(|run| run.is_called(name));
-        same_name().for_each(|run| environment.reach_node_of(run));
-        let (cluster, mut options) = (environment.cluster(), environment.options);
-        let begun = same_name().find(|_| takes_over);
-        let hint = |observation: &Observation| {
-            // Both the entry and the container can be gone, if somebody has pruned the engine.
-            let is_here = |run: &&Run| is_of(&run.cluster, observation.cluster_id);
-            let run = begun.filter(|_| observation.has_current_list());
-            rescue_hint(run.filter(is_here)?, false)
-        };
-        let (observation, named, mut located) = target::locate(&cluster, name, begun, hint).await?;
+        Self::on_node(
+            Found::locate(environment, name, takes_over).await?,
+            name,
+            takes_over,
+        )
+        .await
+    }
+
+    async fn on_node(found: Found, name: &str, takes_over: bool) -> Result<Self, ShownError> {
+        let Found {
+            environment,
+            cluster,
+            observation,
+            named,
+            mut located,
+            unfinished,
+        } = found;
+        let (mut options, unfinished) = (environment.options, unfinished.as_ref());
         let cluster_id = ClusterView::new(&observation).answering_cluster();
-        if let Some(begun) = begun {
-            check_same_cluster(&begun.member, &begun.cluster, cluster_id)?;
-        }
-        let unfinished =
-            begun.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
         if let Some(run) = unfinished {
             if located.target.name.is_empty() {
                 located.target.name.clone_from(&run.member);
@@ -326,6 +414,25 @@ fn check_same_cluster(
         ))),
         _ => Ok(()),
     }
+}
+
+/// An address from old settings may belong to another machine, so the user must name it.
+fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> {
+    let view = ClusterView::new(observation);
+    let mut missing = view.missing_members().into_iter();
+    let missing = missing.find(|it| it.name == name || it.host == name)?;
+    let command = view.command_naming(
+        &missing,
+        &format!("kubectl etcd-replace node {}", quote(name)),
+    );
+    Some(format!(
+        "{} is not in the member list, but the settings of {} name it at {}. If that is still its \
+         address, add it again with access to its node{}",
+        missing.name,
+        missing.named_by,
+        missing.host,
+        command.map_or_else(String::new, |command| format!(":\n  $ {command}"))
+    ))
 }
 
 /// How to re-create a process that disappeared during a run, from the definition in the journal.

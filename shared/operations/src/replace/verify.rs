@@ -3,7 +3,9 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
+use diagnosis::blockers::Candidate;
 use diagnosis::model::RefusalId;
+use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
 
 use super::state::ReplacementState;
@@ -89,16 +91,21 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
 /// What keeps this replacement from being complete. Another member that is down does not: it can be
 /// replaced only after this run has finished.
 pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
+    new_voter_fault(&state.listing(), options).or_else(|| alarm(&state.view(), options))
+}
+
+/// Why the target is not a healthy voter with the same leader and data as the others.
+pub(crate) fn new_voter_fault(candidate: &Candidate<'_>, options: &Options) -> Option<ShownError> {
     let fail = |message: String| Some(ShownError::failed(message));
-    let (view, name) = (state.view(), &state.target.name);
-    let Some(member) = view.member_of(&state.target).filter(|m| m.is_voter()) else {
+    let (view, name) = (&candidate.view, &candidate.target.name);
+    let Some(member) = candidate.member().filter(|m| m.is_voter()) else {
         return fail(format!("{name} is not a voting member yet"));
     };
     if let Some(reason) = member.health.reason() {
         return fail(format!("member {name} is still unhealthy: {reason}"));
     }
     let leader = member.leader();
-    if leader.is_none() || state.survivors().iter().any(|m| m.leader() != leader) {
+    if leader.is_none() || candidate.survivors().any(|m| m.leader() != leader) {
         return fail("the members do not agree on a leader".to_owned());
     }
     let hashes = view.compare_hashes(|m| m.health.is_healthy());
@@ -108,7 +115,7 @@ pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<Shown
             hashes.describe()
         ));
     }
-    if state.survivors().is_empty() {
+    if candidate.survivors().next().is_none() {
         return fail("no other member is available to compare the data with".to_owned());
     }
     if let Some((member, why)) = hashes.missing.first()
@@ -119,8 +126,12 @@ pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<Shown
             member.label()
         ));
     }
+    None
+}
+
+fn alarm(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {
     if view.own().all(|m| m.seen.alarms.value().is_none()) {
-        return fail("no member reports its alarms".to_owned());
+        return Some(ShownError::failed("no member reports its alarms"));
     }
     let kind = view.alarms().first()?.kind;
     let error = ShownError::failed(format!("etcd rejects writes because of a {kind} alarm"));

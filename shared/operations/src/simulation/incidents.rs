@@ -12,7 +12,7 @@ use crate::defrag::Defrag;
 use crate::recover::{Choices, Recovery};
 use crate::registry::Driver;
 use crate::remove::{Removal, Request};
-use crate::replace::Replacement;
+use crate::replace::{Repair, Replacement};
 
 /// The clusters on which the operation is tested, each with the number of voters that it must end with.
 pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
@@ -54,6 +54,10 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             });
             vec![(world, 3), (full, 3)]
         }
+        Kind::Promote => {
+            world.entries[2].is_learner = true;
+            vec![(world, 3)]
+        }
         Kind::Recover => {
             (0..3).for_each(|position| world.corrupt(position));
             vec![(world, 3)]
@@ -77,6 +81,10 @@ pub async fn start<D: Driver>(
             driver.drive(Removal::open(environment, request)).await
         }
         Kind::Defrag => driver.drive(Defrag::open(environment, None)).await,
+        Kind::Promote => match Repair::open(environment, "n3").await? {
+            Repair::Promote(promotion) => driver.drive(async { Ok(*promotion) }).await,
+            Repair::Replace(_) => panic!("the learner would be replaced"),
+        },
         Kind::Recover => {
             let choices = Choices {
                 snapshot: Some(SNAPSHOT.into()),

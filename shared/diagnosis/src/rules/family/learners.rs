@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{Finding, Severity};
+use crate::model::{Choice, Finding, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// Learners.
@@ -16,12 +16,13 @@ const READY_SHARE: f64 = 0.9;
 /// How long a learner may take; k3s evicts one that makes no progress for this long.
 const STALLED_SECONDS: i64 = 300;
 
-const PRESENT: Rule = Rule {
+pub(crate) const PRESENT: Rule = Rule {
     id: "learner-present",
     title: "a member is still a learner",
     severity: Severity::Info,
     rank: rank::OWN,
-    condition: "a learner is in sync, or started less than 5 minutes ago",
+    condition: "a learner is in sync, or started less than 5 minutes ago; it is a warning if the \
+                number of voting members is even",
     authority: "etcd (learner design)",
     meaning: "A learner receives the data but does not vote until it is promoted.",
     remedy: "Promote it once it is in sync, or wait for whatever added it to do so.",
@@ -45,13 +46,56 @@ pub(crate) const STALLED: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_learner && listed.is_started() {
-            let finding = learner(view, member);
-            let removal = view
-                .remove_command(member)
-                .filter(|_| finding.id == STALLED.id && finding.remedy.commands.is_empty());
-            findings.push(finding.with_commands(removal));
+            findings.push(advise(view, member, learner(view, member)));
         }
     }
+}
+
+fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
+    // It then takes the place of the warning about the number of voters.
+    if view.quorum.voters.is_multiple_of(2) {
+        finding.severity = finding.severity.max(Severity::Warning);
+    }
+    if !has_caught_up(view, member) {
+        let removal = view
+            .remove_command(member)
+            .filter(|_| finding.id == STALLED.id);
+        let stopped = member.seen.process.as_ref().filter(|it| {
+            it.state == ProcessState::Exited && view.may_start_members() && !member.has_no_data()
+        });
+        return match (
+            stopped.and_then(|it| view.commands().start_command(it)),
+            removal,
+        ) {
+            (Some(start), Some(remove)) => finding.with_choices([
+                Choice::new("Start it, so that it can catch up.", [start]),
+                Choice::new("Cancel the join.", [remove]),
+            ]),
+            (start, remove) => finding.with_commands(start.or(remove)),
+        };
+    }
+    match view.promotion(member) {
+        Ok(command) => finding
+            .remedied(
+                "It has caught up. Promote it, unless the tool that added it is still running.",
+            )
+            .with_command(command),
+        Err(blocker) => finding
+            .remedied(format!(
+                "Do not promote it yet: {}. {}",
+                blocker.sentence, blocker.remedy
+            ))
+            .with_commands(blocker.commands),
+    }
+}
+
+/// Whether it is a learner whose promotion etcd would accept.
+pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    member
+        .listed()
+        .is_some_and(|entry| entry.is_learner && entry.is_started())
+        && learner(view, member).severity < Severity::Degraded
+        && share_of_leader(view, member).is_some_and(|share| share >= READY_SHARE)
 }
 
 pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
@@ -60,11 +104,6 @@ pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>
 
 fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let id = member.id();
-    // With authentication enabled, followers reject a promotion before 3.5.28 and 3.6.6.
-    let promote = view.leader().map(|leader| {
-        view.commands()
-            .etcdctl_command(leader.seen, &format!("member promote {id}"))
-    });
     if !member.health.is_healthy() {
         let reason = member.health.reason().unwrap_or_default();
         return STALLED
@@ -115,8 +154,7 @@ fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
             )
             .rated(Severity::Warning)
             .titled("a learner is in sync and not promoted")
-            .shown_by("status", index)
-            .with_commands(promote);
+            .shown_by("status", index);
     }
     PRESENT
         .finding(
@@ -124,8 +162,6 @@ fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
             "it was added as a learner and not promoted yet",
         )
         .shown_by("status", index)
-        // etcd refuses one that is further behind.
-        .with_commands(promote.filter(|_| share.is_some_and(|s| s >= READY_SHARE)))
 }
 
 /// What shows that nothing gets from the leader to the learner: source and text.

@@ -4,7 +4,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, host_faults, rank};
 use crate::view::log_reading::{LogReading, is_complaint, signature};
 
 /// What the end of a member's log says. The ids are the log signatures' own
@@ -249,12 +249,17 @@ fn with_remedy(
     mut finding: Finding,
 ) -> Finding {
     finding.remedy.text = applicable_remedy(view, found);
+    let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
+    let is_cause = member.log().is_some_and(|log| log.ended_in(found));
+    if is_unstarted && is_cause && member.has_failed_to_join() && view.quorum_holds() {
+        return view.advise_finishing_join(finding, member);
+    }
     let replaces = found
         .command
         .as_ref()
         .is_some_and(|command| command.contains("etcd-replace node"));
     if !replaces {
-        return finding;
+        return host_faults::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)
 }

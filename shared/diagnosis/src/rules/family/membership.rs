@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use base::human::counted;
 
 use crate::model::{
-    Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
-    NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject,
+    Choice, Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
+    NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject, Via,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_by, host, is_loopback, labels, list_text};
@@ -191,7 +191,21 @@ fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = NOT_LISTED.finding(member.subject(), known);
-        if !aliases.is_empty() {
+        if let Some(reason) = view
+            .reason_to_join(member)
+            .filter(|_| !may_be_majority || member.has_no_data())
+        {
+            reason.clone_into(&mut finding.cause);
+            let text =
+                "The `node` command sets any old data aside, and adds the machine as a new member.";
+            let retired = Choice::new(
+                "If it should not be a member, leave it out of your access flags.",
+                [],
+            );
+            finding = view
+                .advise_replacement(finding.remedied(text), member)
+                .or_choice("Add it to the cluster.", retired);
+        } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_majority {
             finding = finding.rated(Severity::Degraded);
@@ -275,7 +289,10 @@ fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if view.failed_join().is_some() {
             finding.remedy = view.quorum_remedy();
         }
-        findings.push(finding.with_commands(view.remove_command(member)));
+        findings.push(match member.is_down() && view.quorum_holds() {
+            true => view.advise_finishing_join(finding, member),
+            false => finding.with_commands(view.remove_command(member)),
+        });
     }
 }
 
@@ -347,13 +364,17 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
         n if n % 2 == 0 => &EVEN,
         _ => return None,
     };
-    Some(
-        rule.finding(
-            Subject::Cluster,
-            format!("the member list has {voters} voting members"),
-        )
-        .shown_by("member list", counted(voters as u64, "voter")),
-    )
+    let cause = format!(
+        "the member list has {}",
+        counted(voters as u64, "voting member")
+    );
+    let finding = rule
+        .finding(Subject::Cluster, cause)
+        .shown_by("member list", counted(voters as u64, "voter"));
+    Some(match voters > MOST_VOTERS {
+        true => finding,
+        false => view.explain_missing_voters(finding),
+    })
 }
 
 /// Members and nodes are matched by address. A cluster of which no member matches keeps its
@@ -401,10 +422,17 @@ fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     .shown_by(
                         format!("node {}", node.name),
                         format!("roles {}", node.roles.join(", ")),
-                    ),
+                    )
+                    .with_commands(check_with_nodes(view)),
             );
         }
     }
+}
+
+/// Only the node shows whether its member can be added again.
+fn check_with_nodes(view: &ClusterView<'_>) -> Option<String> {
+    let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
+    (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))
 }
 
 /// The roles whose nodes run etcd: kubeadm labels none for it, and runs one on every control-plane node.

@@ -235,6 +235,18 @@ fn state(
                 ))),
         );
     }
+    let has_served = member
+        .listed()
+        .is_some_and(|entry| !entry.client_urls.is_empty());
+    if let Some(storage) = member
+        .storage()
+        .filter(|it| it.is_empty && is_down && has_served && view.quorum_holds())
+    {
+        let finding = finding.shown_by("node", format!("{:?} holds no database and no log", storage.data_dir)).remedied(
+            "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.",
+        );
+        return Some(view.advise_replacement(finding, member));
+    }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }

@@ -161,8 +161,8 @@ fn learner(observation: &mut Observation, index: u64, minutes: i64) {
 #[test]
 fn learners() {
     for (index, minutes, expected, severity) in [
-        (50_000, 1, "learner-present", Severity::Info),
-        (10_000, 1, "learner-present", Severity::Info),
+        (50_000, 1, "learner-present", Severity::Warning),
+        (10_000, 1, "learner-present", Severity::Warning),
         (44_000, 10, "learner-stalled", Severity::Degraded),
         (45_000, 10, "learner-stalled", Severity::Warning),
     ] {

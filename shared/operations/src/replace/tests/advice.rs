@@ -157,7 +157,7 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
     match words[..] {
         ["docker", "-H", host, "start" | "unpause", _] => members[index(host)].1 = Healthy,
         [.., "member", "remove", id] => members[index(id)].0 = Removed,
-        [.., "member", "promote", id] => members[index(id)].0 = Voter,
+
         ["kubectl", "etcd-replace", "node", name, ..] => {
             let (mut state, mut options, at) = (incident(), options(), index(name));
             let also = words.windows(2).filter(|pair| pair[0] == "--also-remove");
@@ -165,12 +165,22 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
             state.observation = observe(members, version);
             let found = target::find(&state.observation, name, false).unwrap();
             (state.target, state.node.settings) = (found.target, found.process.unwrap().config);
+            if state.listing().awaits_promotion() {
+                assert_eq!(state.listing().promotion_blockers(), [], "{command}");
+                members[at].0 = Voter;
+                return assert!(has_quorum(members), "after the promotion");
+            }
             (state.node.etcd_version, state.node.data.identity) = (version.parse().ok(), None);
             if members[at].1 != Corrupt {
                 state.node.runtime = RuntimeState::Running;
             }
             assert_eq!(refusals::check(&state, &options), [], "{command}");
 
+            // Its entry is kept, so the member list does not change.
+            if members[at].1 == Unstarted && members[at].0 != Removed {
+                members[at] = (Voter, Healthy);
+                return assert!(has_quorum(members), "after the join");
+            }
             members[at].1 = Stopped;
             for gone in [at]
                 .into_iter()

@@ -56,6 +56,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         settings_files,
         unit: installation.unit.clone(),
         kubelet: None,
+        storage: None,
     })
 }
 

@@ -2,6 +2,7 @@
 
 //! Finds etcd on a machine by its files, processes and logs. `--via local` and `--ssh` share it.
 
+mod disk_usage;
 mod distributions;
 mod evidence;
 mod host;
@@ -10,6 +11,7 @@ mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
 mod process;
+mod storage;
 mod survey;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

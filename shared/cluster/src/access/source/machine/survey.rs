@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{ManifestFolder, ProcessKind, ProcessObservation};
+use diagnosis::model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
 use super::installation::Installation;
-use super::{evidence, host, kubelet, manifest_folder};
+use super::{evidence, host, kubelet, manifest_folder, storage};
 use crate::access::found::Arrival;
 use crate::access::one_cluster::{may_be_one_cluster, of_one_cluster};
 use crate::access::source::docker::{self, Asking, EngineTarget, endpoints_of};
@@ -38,9 +38,25 @@ pub async fn survey(
         find_processes(machine, installation, given, asking, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },
     );
-    let Some((installation, host)) = installation.zip(host) else {
-        return survey;
-    };
+    if let Some((installation, host)) = installation.zip(host) {
+        add_host(machine, installation, &host, &mut survey).await;
+    }
+    let reads = survey.processes.iter_mut().map(async |process| {
+        let read = storage::read(machine, installation, process);
+        if let Ok(Some(found)) = tokio::time::timeout(call_timeout, read).await {
+            process.host.get_or_insert_default().storage = Some(found);
+        }
+    });
+    futures_util::future::join_all(reads).await;
+    survey
+}
+
+async fn add_host(
+    machine: &Arc<dyn Machine>,
+    installation: &Installation,
+    host: &HostFacts,
+    survey: &mut Survey,
+) {
     let is_own = |process: &&mut ProcessObservation| {
         may_be_one_cluster(&installation.config, &process.config)
     };
@@ -58,7 +74,6 @@ pub async fn survey(
         }
         process.host = Some(host);
     }
-    survey
 }
 
 /// Asks the machine's Docker engine, and reads files and processes if that shows no etcd.

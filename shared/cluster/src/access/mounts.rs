@@ -6,14 +6,14 @@ use serde_json::Value;
 
 /// The mounts of a container: `Mounts` of the engine's answer, or `MountPoints` of the file that
 /// the engine keeps (moby container/container.go).
-pub(super) fn mounts(container: &Value) -> Vec<&Value> {
+pub(crate) fn mounts(container: &Value) -> Vec<&Value> {
     let answered = container["Mounts"].as_array().into_iter().flatten();
     let kept = container["MountPoints"].as_object().into_iter().flatten();
     answered.chain(kept.map(|(_, mount)| mount)).collect()
 }
 
 /// Where `path` of the container lies on its node; `None` in the container's own layer.
-pub(super) fn on_node(mounts: &[&Value], path: &str) -> Option<String> {
+pub(crate) fn on_node(mounts: &[&Value], path: &str) -> Option<String> {
     let covering = mounts.iter().filter_map(|mount| {
         let rest = Path::new(path)
             .strip_prefix(mount["Destination"].as_str()?)

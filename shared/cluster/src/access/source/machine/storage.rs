@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the data directory of a failing member, and reads who owns it.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use diagnosis::model::{
+    FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState, StorageFacts,
+};
+use serde_json::{Value, json};
+
+use super::disk_usage;
+use super::installation::Installation;
+use crate::access::mounts::{mounts, on_node};
+use crate::kubernetes::pod_from_yaml;
+use crate::machine::Machine;
+use crate::systemd::Unit;
+
+/// With these settings, a unit's paths or its user differ from the node's.
+const SANDBOXES: [&str; 5] = [
+    "RootDirectory",
+    "RootImage",
+    "DynamicUser",
+    "BindPaths",
+    "TemporaryFileSystem",
+];
+
+/// How the process sees the node.
+struct Environment {
+    user: Option<String>,
+    /// In Docker's format. `None` if the process uses the node's paths.
+    mounts: Option<Vec<Value>>,
+}
+
+impl Environment {
+    fn on_node(&self, path: &str) -> Option<String> {
+        let path = match &self.mounts {
+            Some(mounts) => on_node(&mounts.iter().collect::<Vec<_>>(), path)?,
+            None => path.trim_end_matches('/').to_owned(),
+        };
+        path.starts_with('/').then_some(path)
+    }
+}
+
+/// `None` for a process without such a fault, or if its directories cannot be located.
+pub(super) async fn read(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    process: &ProcessObservation,
+) -> Option<StorageFacts> {
+    let has_logged = |text: &str| {
+        let mut lines = process.log.value().into_iter().flat_map(|log| &log.lines);
+        lines.any(|line| line.contains(text))
+    };
+    let (is_denied, is_full) = (has_logged("permission denied"), has_logged("no space left"));
+    if process.state == ProcessState::Running && !is_denied && !is_full {
+        return None;
+    }
+    let data_dir = process.config.get("data-dir")?;
+    let environment = match process.kind {
+        ProcessKind::DockerContainer => of_container(machine, process).await?,
+        ProcessKind::Pod => of_pod(machine.as_ref(), installation?).await?,
+        ProcessKind::LocalProcess => {
+            of_unit(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
+        }
+    };
+    let (machine, data_dir) = (machine.as_ref(), environment.on_node(data_dir)?);
+    let wal_dir = match process
+        .config
+        .get("wal-dir")
+        .filter(|path| !path.is_empty())
+    {
+        Some(path) => Some(environment.on_node(path)?),
+        None => None,
+    };
+    let member = format!("{data_dir}/member");
+    let mut facts = StorageFacts {
+        is_empty: is_absent(machine, &format!("{member}/snap/db")).await
+            && is_absent(
+                machine,
+                wal_dir.as_ref().unwrap_or(&format!("{member}/wal")),
+            )
+            .await,
+        data_dir,
+        wal_dir,
+        ..StorageFacts::default()
+    };
+    let mut trees = Vec::new();
+    for path in facts.wal_dir.iter().chain([&member]) {
+        trees.extend(machine.real_path(path).await);
+    }
+    if is_full {
+        facts.file_system = disk_usage::read(machine, &facts.data_dir, &trees).await;
+    }
+    if let Some(user) = environment.user.filter(|_| is_denied) {
+        facts.ownership = ownership(machine, &facts.data_dir, trees, user).await;
+    }
+    Some(facts)
+}
+
+async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
+    machine
+        .metadata(path)
+        .await
+        .is_err_and(|error| error.kind() == ErrorKind::NotFound)
+}
+
+async fn of_unit(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<Environment> {
+    let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
+    let is_set = |property| !matches!(unit.get(property), "" | "no");
+    if SANDBOXES.into_iter().any(is_set) || (is_set("PrivateTmp") && data_dir.contains("/tmp/")) {
+        return None;
+    }
+    // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
+    let user = Some(unit.get("User")).filter(|user| !matches!(*user, "" | "root" | "0"));
+    Some(Environment {
+        user: user.map(str::to_owned),
+        mounts: None,
+    })
+}
+
+async fn of_container(
+    machine: &Arc<dyn Machine>,
+    process: &ProcessObservation,
+) -> Option<Environment> {
+    let engine = machine.docker_engine().await?;
+    let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
+    // A user name only has a meaning inside the image. With `userns-remap`, the same holds for an
+    // id, and the engine keeps its files in a directory that is named after the range of ids.
+    let mut directories = container["HostnamePath"]
+        .as_str()
+        .unwrap_or_default()
+        .split('/');
+    let is_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
+    let is_remapped = directories.any(|name| name.contains('.') && name.split('.').all(is_id));
+    let user = container["Config"]["User"]
+        .as_str()
+        .and_then(|user| user.split(':').next());
+    Some(Environment {
+        user: user
+            .filter(|user| is_id(user) && !is_remapped)
+            .map(str::to_owned),
+        mounts: Some(mounts(&container).into_iter().cloned().collect()),
+    })
+}
+
+async fn of_pod(machine: &dyn Machine, installation: &Installation) -> Option<Environment> {
+    if installation.manifest_directory().is_none() {
+        // RKE2 mounts the directory at the same path.
+        return Some(Environment {
+            user: None,
+            mounts: None,
+        });
+    }
+    let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
+    let container = spec.containers.iter().find(|it| it.name == "etcd")?;
+    let mounts = container.volume_mounts.iter().flatten().filter_map(|mount| {
+        let volume = spec.volumes.iter().flatten().find(|it| it.name == mount.name)?;
+        let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;
+        Some(json!({ "Source": source.path.trim_end_matches('/'), "Destination": mount.mount_path }))
+    });
+    let own = container
+        .security_context
+        .as_ref()
+        .and_then(|it| it.run_as_user);
+    let user = own.or_else(|| spec.security_context.as_ref()?.run_as_user);
+    Some(Environment {
+        user: user.map(|id| id.to_string()),
+        mounts: Some(mounts.collect()),
+    })
+}
+
+/// Other files in the data directory, such as `lost+found`, do not matter to etcd.
+async fn ownership(
+    machine: &dyn Machine,
+    data_dir: &str,
+    trees: Vec<String>,
+    user: String,
+) -> Option<Ownership> {
+    const UNUSABLE: &str = "-o ! -perm -600 -o -type d ! -perm -700 ) -printf %u:%m:%p -quit";
+    let mut obstacle = None;
+    let below = trees.iter().map(|tree| (tree.as_str(), "2"));
+    for (path, depth) in [(data_dir, "0")].into_iter().chain(below) {
+        let mut command = vec![
+            "find",
+            "-H",
+            path,
+            "-maxdepth",
+            depth,
+            "(",
+            "!",
+            "-user",
+            &user,
+        ];
+        command.extend(UNUSABLE.split(' '));
+        let output = machine
+            .run(&command)
+            .await
+            .ok()
+            .filter(|it| it.code == Some(0))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        if let [owner, mode, path] = text.splitn(3, ':').collect::<Vec<_>>()[..] {
+            obstacle = Some(FileAccess {
+                path: path.to_owned(),
+                owner: owner.to_owned(),
+                mode: u32::from_str_radix(mode, 8).ok()?,
+            });
+            break;
+        }
+    }
+    Some(Ownership {
+        user,
+        trees,
+        obstacle,
+    })
+}

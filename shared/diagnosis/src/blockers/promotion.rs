@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What blocks the promotion of a learner. Health advises a promotion only if nothing does.
+//!
+//! A healthy learner adds a vote and raises the quorum by at most one, so the quorum is kept.
+
+use base::shell::quote;
+
+use super::{Candidate, cluster, quorum};
+use crate::model::{Refusal, RefusalId};
+use crate::rules::has_caught_up;
+use crate::view::{ClusterView, MemberView, Target};
+
+impl ClusterView<'_> {
+    /// The command that promotes a learner, or the first reason why it would be refused.
+    pub(crate) fn promotion(&self, member: &MemberView<'_>) -> Result<String, Box<Refusal>> {
+        let candidate = Candidate::new(self.clone(), Target::of(member.listed(), None));
+        let command = format!(
+            "kubectl etcd-replace node {}",
+            quote(&member.name_to_replace())
+        );
+        match candidate.promotion_blockers().into_iter().next() {
+            Some(blocker) => Err(Box::new(blocker)),
+            None => Ok(self.commands().ours(&command)),
+        }
+    }
+}
+
+impl Candidate<'_> {
+    /// Whether the target is a working learner, which needs a promotion instead of a replacement.
+    pub fn awaits_promotion(&self) -> bool {
+        self.entry()
+            .is_some_and(|entry| entry.is_learner && entry.is_started())
+            && self
+                .member()
+                .is_some_and(|it| it.health.is_healthy() && !self.view.has_wrong_data(it.id()))
+    }
+
+    /// Every blocker of the promotion, the most fundamental first.
+    pub fn promotion_blockers(&self) -> Vec<Refusal> {
+        let managed = self.managed_by().map(|owner| {
+            let sentence = format!("the member list is managed by {}", owner.name());
+            Refusal::new(
+                RefusalId::NotOursToChange,
+                sentence,
+                "Check its log to see why it has not promoted the learner.",
+            )
+        });
+        let blockers = [
+            quorum::lost(self),
+            quorum::list_not_current(self),
+            managed,
+            cluster::lists_differ(self),
+            cluster::hashes_differ(self),
+            self.learner_not_ready(),
+        ];
+        blockers.into_iter().flatten().collect()
+    }
+
+    fn learner_not_ready(&self) -> Option<Refusal> {
+        let state = match self.member().filter(|it| it.listed().is_some()) {
+            None => "is no longer in the member list",
+            Some(member) if member.is_voter() => return None,
+            Some(member) if self.view.has_wrong_data(member.id()) => {
+                "has data that differs from the cluster's"
+            }
+            Some(member) if !has_caught_up(&self.view, member) => {
+                "has not caught up with the leader"
+            }
+            Some(_) => return None,
+        };
+        let sentence = format!("the learner {} {state}", self.target.name);
+        let remedy = "The health report shows its state and the next step.";
+        Some(Refusal::new(RefusalId::LearnerNotReady, sentence, remedy).with(self.health_command()))
+    }
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The data directory of a failing member, as its node shows it.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageFacts {
+    /// The path on the node, which can differ from the one in a container.
+    pub data_dir: String,
+    pub wal_dir: Option<String>,
+    /// Whether the database and the write-ahead log are both known to be absent.
+    pub is_empty: bool,
+    /// Only read if the log reports denied access.
+    pub ownership: Option<Ownership>,
+    /// Only read if the log reports a full disk.
+    pub file_system: Option<FileSystem>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ownership {
+    /// The name or id of the user that runs etcd.
+    pub user: String,
+    /// The existing directories below which every file is etcd's.
+    pub trees: Vec<String>,
+    /// The first file or directory that has another owner, or that its owner cannot use.
+    pub obstacle: Option<FileAccess>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileAccess {
+    pub path: String,
+    pub owner: String,
+    pub mode: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileSystem {
+    pub mount_point: String,
+    pub total_bytes: u64,
+    /// What an unprivileged user can still write.
+    pub free_bytes: u64,
+    pub is_out_of_inodes: bool,
+    /// The largest files and directories other than the member's data, the largest first.
+    pub largest: Vec<DiskEntry>,
+    /// Whether every entry was measured in time.
+    pub is_fully_measured: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskEntry {
+    pub path: String,
+    pub bytes: u64,
+}

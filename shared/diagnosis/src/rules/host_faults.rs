@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Adds the node's facts and a command to a finding about denied access or a full disk.
+
+use base::human::human_bytes;
+use base::shell::join;
+
+use crate::model::{FileSystem, Finding, Ownership, StorageFacts, Via};
+use crate::view::{ClusterView, MemberView};
+
+/// At its start, etcd can allocate two log segments of 64 MB.
+const NEEDED_BYTES: u64 = 128 << 20;
+/// A mistaken `--data-dir` must not give one of these to etcd's user.
+const SYSTEM_DIRECTORIES: &[&str] = &[
+    "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var", "/var/lib",
+    "/var/log", "/var/tmp",
+];
+
+impl<'a> MemberView<'a> {
+    pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
+        self.seen.process.as_ref()?.host.as_ref()?.storage.as_ref()
+    }
+}
+
+/// Other findings are returned unchanged.
+pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
+    let storage = member.storage();
+    let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
+    let file_system = storage.and_then(|it| it.file_system.as_ref());
+    let logged = finding.evidence.len();
+    let mut finding = match (finding.id.as_str(), ownership, file_system) {
+        ("perm", Some((directory, found)), _) => denied(view, member, finding, directory, found),
+        ("disk-full", _, Some(found)) => full(view, member, finding, found),
+        ("perm" | "disk-full", ..) => return without_facts(view, member, finding),
+        _ => return finding,
+    };
+    // A short report shows only the first lines, and the log line repeats the title.
+    finding.evidence.rotate_left(logged);
+    // Without a quorum, only the next check can tell whether a start is safe.
+    let process = member
+        .seen
+        .process
+        .as_ref()
+        .filter(|_| view.may_start_members());
+    let start = process.and_then(|process| view.commands().start_command(process));
+    finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
+}
+
+fn without_facts(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
+    if !matches!(view.observation.access.via, Via::Ssh | Via::Local) {
+        finding.remedy.text +=
+            " With `--ssh`, this check also reads the owner and the disk usage on the node.";
+    }
+    let program = if finding.id == "perm" {
+        ["namei", "-l"]
+    } else {
+        ["df", "-h"]
+    };
+    let command = member
+        .storage()
+        .map(|it| join(program.into_iter().chain([it.data_dir.as_str()])));
+    finding.with_commands(command.map(|it| view.commands().on_member(member.seen, &it)))
+}
+
+fn denied(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+    directory: &str,
+    ownership: &Ownership,
+) -> Finding {
+    let on_node = |words: &[&str]| {
+        view.commands()
+            .on_member(member.seen, &join(words.iter().copied()))
+    };
+    let user = ownership.user.as_str();
+    let Some(file) = &ownership.obstacle else {
+        return finding
+            .shown_by(
+                "node",
+                format!("etcd runs as user {user}, who owns {directory:?} and its data"),
+            )
+            .remedied(
+                "The owner and the mode are correct now. If the member still fails, check the \
+                 directories above, the path in its log, and the SELinux label.",
+            )
+            .with_command(on_node(&["namei", "-l", directory]));
+    };
+    let facts = format!(
+        "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
+        file.path, file.owner, file.mode
+    );
+    let finding = finding.shown_by("node", facts);
+    let trees: Vec<_> = ownership.trees.iter().map(String::as_str).collect();
+    if let Some(shared) = trees
+        .iter()
+        .chain([&directory])
+        .find(|it| SYSTEM_DIRECTORIES.contains(it))
+    {
+        return finding.remedied(format!(
+            "Other programs also use {shared}. Give etcd a directory of its own first."
+        ));
+    }
+    let changes = [["chown", user], ["chmod", "u+rwX"]].into_iter();
+    let commands = changes.flat_map(|[program, value]| {
+        let below =
+            (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
+        [join([program, value, directory])].into_iter().chain(below)
+    });
+    let script = commands.collect::<Vec<_>>().join(" && ");
+    finding
+        .remedied(format!(
+            "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
+        ))
+        .with_command(on_node(&["sh", "-c", &script]))
+}
+
+fn full(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+    system: &FileSystem,
+) -> Finding {
+    let size = |bytes: u64| human_bytes(bytes.cast_signed());
+    let mut usage = format!(
+        "{:?} has {} free of {}",
+        system.mount_point,
+        size(system.free_bytes),
+        size(system.total_bytes)
+    );
+    if system.is_out_of_inodes {
+        usage += ", and no free inodes";
+    }
+    let mut finding = finding.shown_by("file system", usage);
+    let list = |unit| {
+        let command = join(["du", "-xa", unit, "--max-depth=2", &system.mount_point]);
+        format!(
+            "{} | sort -rh | head -n 20",
+            view.commands().on_member(member.seen, &command)
+        )
+    };
+    if system.is_out_of_inodes {
+        let text = "Find the directory with the most files, and move or delete those that you do not need. \
+                    Do not delete anything in etcd's `member` directory.";
+        return finding.remedied(text).with_command(list("--inodes"));
+    }
+    if system.free_bytes >= NEEDED_BYTES {
+        return finding.remedied(
+            "The file system has free space now. If the member fails again, free more space.",
+        );
+    }
+    let entries = system
+        .largest
+        .iter()
+        .map(|it| format!("{:?} ({})", it.path, size(it.bytes)));
+    let mut entries: Vec<_> = entries.collect();
+    entries
+        .extend((!system.is_fully_measured).then(|| "some entries were not measured".to_owned()));
+    if !entries.is_empty() {
+        finding = finding.shown_by("largest entries beside the data", entries.join(", "));
+    }
+    let text = format!(
+        "First free at least {}: move or delete files that you do not need, or enlarge the file \
+         system. Do not delete anything in etcd's `member` directory or its write-ahead log.",
+        size(NEEDED_BYTES - system.free_bytes)
+    );
+    finding.remedied(text).with_command(list("-h"))
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The advice for a replacement or a join that was started by hand and not finished.
+
+use base::shell::quote;
+
+use crate::model::{Choice, Finding, ProcessState};
+use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids};
+
+/// etcd only reports these if it has no log yet, and tries to join with wrong `--initial-*` settings.
+const JOIN_ERRORS: &[&str] = &[
+    "count-unequal",
+    "peerurl-nomatch",
+    "name-not-in-list",
+    "advertise-mismatch",
+    "fetch-cluster",
+    "cluster-flag",
+    "no-config",
+];
+
+impl MemberView<'_> {
+    pub(super) fn has_no_data(&self) -> bool {
+        self.storage().is_some_and(|storage| storage.is_empty)
+    }
+
+    pub(super) fn has_failed_to_join(&self) -> bool {
+        self.log().is_some_and(|log| {
+            log.troubles()
+                .any(|found| log.ended_in(found) && JOIN_ERRORS.contains(&found.id.as_str()))
+        })
+    }
+
+    pub(super) fn is_down(&self) -> bool {
+        matches!(
+            self.process_state(),
+            ProcessState::Exited | ProcessState::Created | ProcessState::Restarting
+        )
+    }
+}
+
+impl ClusterView<'_> {
+    /// For an entry that never started, and whose process does not run.
+    pub(super) fn advise_finishing_join(
+        &self,
+        finding: Finding,
+        member: &MemberView<'_>,
+    ) -> Finding {
+        let finding = match self.wrong_identity(member) {
+            Some(setting) => finding
+                .remedied(format!(
+                    "Set `--{setting}` in its configuration, then check it again."
+                ))
+                .with_command(self.commands().health_command()),
+            None => {
+                let text = "The `node` command sets any old data aside, and starts the member with the current member list.";
+                self.advise_replacement(finding.remedied(text), member)
+            }
+        };
+        match self.remove_command(member) {
+            Some(remove) => finding.or_choice(
+                "Finish the join.",
+                Choice::new("Cancel the join.", [remove]),
+            ),
+            None => finding,
+        }
+    }
+
+    /// The setting that must be corrected first, because `node` identifies the process by it.
+    fn wrong_identity(&self, member: &MemberView<'_>) -> Option<String> {
+        let (entry, config) = (member.listed()?, &member.seen.process.as_ref()?.config);
+        // The settings are in a file that was not read.
+        config.get("advertise-client-urls")?;
+        let advertised = config.urls("initial-advertise-peer-urls");
+        if !advertised.iter().any(|url| entry.peer_urls.contains(url)) {
+            return Some(format!(
+                "initial-advertise-peer-urls={}",
+                entry.peer_urls.join(",")
+            ));
+        }
+        let named =
+            crate::view::parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        let own = named.iter().find(|(_, urls)| **urls == entry.peer_urls);
+        let name = own.map_or("NAME", |(name, _)| name);
+        let is_usable = config
+            .get("name")
+            .is_some_and(|own| self.listed().all(|(other, _)| other.name != own));
+        (!is_usable).then(|| format!("name={}", quote(name)))
+    }
+
+    /// Why a stopped process that is not listed can join without hiding another cluster's data.
+    pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
+        let (config, cluster) = (
+            &member.seen.process.as_ref()?.config,
+            self.observation.cluster_id?,
+        );
+        if !member.is_down() || !self.quorum_holds() {
+            return None;
+        }
+        let peers = self.initial_peers(config);
+        if member.has_no_data() || member.has_failed_to_join() {
+            let is_unrelated = matches!(peers, InitialPeers::Unlisted(_));
+            return (!is_unrelated).then_some(
+                "etcd is installed there without data, and it is not in the member list",
+            );
+        }
+        let logged = member
+            .log()
+            .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
+        let own = logged.or_else(|| Some(bootstrap_ids(config)?.cluster));
+        (own == Some(cluster) && peers == InitialPeers::Listed).then_some(
+            "it was set up as a member of this cluster, and it is no longer in the member list",
+        )
+    }
+
+    /// Adds the members that the others' settings still name to a finding about the number of voters.
+    pub(super) fn explain_missing_voters(&self, mut finding: Finding) -> Finding {
+        let mut choices = Vec::new();
+        for missing in self.missing_members() {
+            let (name, host) = (&missing.name, &missing.host);
+            finding.cause += &format!("; {name} was removed or never added");
+            finding = finding.shown_by(
+                format!("--initial-cluster of {}", missing.named_by),
+                format!("names {name} at {host}, which is not in the member list"),
+            );
+            let label = format!(
+                "If {name} should be a member and {host} is still its address, include its node in the check."
+            );
+            choices.push(Choice::new(
+                label,
+                self.command_naming(&missing, "kubectl etcd-health"),
+            ));
+        }
+        if choices.is_empty() {
+            return finding;
+        }
+        choices.push(Choice::new(
+            "If the removal was intended, add another machine or keep the smaller cluster.",
+            [],
+        ));
+        finding.with_choices(choices)
+    }
+}

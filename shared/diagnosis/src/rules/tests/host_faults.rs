@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use crate::model::{
+    DiskEntry, FileAccess, FileSystem, Finding, HostFacts, Ownership, StorageFacts,
+};
+use crate::testing::*;
+
+/// The finding about a member whose log ends with `error`, while `down` members have that fault.
+fn finding(error: &str, storage: &StorageFacts, down: usize) -> Finding {
+    let line = format!(
+        "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: {error}"
+    );
+    let mut observation = cluster(3);
+    for index in 4 - down..=3 {
+        let member = at(&mut observation, index);
+        crash_loop(member, &[&line]);
+        member.process.as_mut().unwrap().host = Some(HostFacts {
+            storage: Some(storage.clone()),
+            ..HostFacts::default()
+        });
+    }
+    findings(observation)
+        .into_iter()
+        .find(|it| it.id == "perm" || it.id == "disk-full")
+        .unwrap()
+}
+
+fn owned_by_root(directory: &str) -> StorageFacts {
+    StorageFacts {
+        data_dir: directory.to_owned(),
+        ownership: Some(Ownership {
+            user: "etcd".to_owned(),
+            trees: vec![format!("{directory}/member")],
+            obstacle: Some(FileAccess {
+                path: directory.to_owned(),
+                owner: "root".to_owned(),
+                mode: 0o700,
+            }),
+        }),
+        ..StorageFacts::default()
+    }
+}
+
+#[test]
+fn the_owner_is_corrected_and_the_member_is_only_started_beside_a_quorum() {
+    for (down, starts) in [(1, true), (3, false)] {
+        let found = finding("permission denied", &owned_by_root("/d"), down);
+        assert_eq!(
+            found.evidence[0].text,
+            "etcd runs as user etcd, and \"/d\" has the owner root and the mode 0700"
+        );
+        let commands = found.remedy.commands.concat();
+        assert!(
+            commands.contains("chown etcd /d && chown -R etcd /d/member"),
+            "{commands}"
+        );
+        assert_eq!(commands.contains("start etcd"), starts);
+    }
+}
+
+#[test]
+fn a_system_directory_keeps_its_owner() {
+    let found = finding("permission denied", &owned_by_root("/var/lib"), 1);
+    assert!(!found.remedy.commands.concat().contains("chown"));
+}
+
+#[test]
+fn what_fills_the_disk_is_named_but_no_command_touches_it() {
+    let system = FileSystem {
+        mount_point: "/d".to_owned(),
+        total_bytes: 2 << 30,
+        largest: vec![DiskEntry {
+            path: "/d/backup\n.tar".to_owned(),
+            bytes: 1 << 30,
+        }],
+        ..FileSystem::default()
+    };
+    let storage = StorageFacts {
+        file_system: Some(system),
+        ..StorageFacts::default()
+    };
+    let found = finding("no space left on device", &storage, 1);
+    assert_eq!(found.evidence[0].text, "\"/d\" has 0 B free of 2.0 GiB");
+    assert_eq!(
+        found.evidence[1].text,
+        r#""/d/backup\n.tar" (1.0 GiB), some entries were not measured"#
+    );
+    assert!(found.remedy.all_commands().all(|it| !it.contains("backup")));
+}

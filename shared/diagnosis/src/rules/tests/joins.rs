@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use crate::model::{
+    HostFacts, Observation, Probe, ProbeErrorKind, ProcessState, StorageFacts, Verdict, Via,
+};
+use crate::rules::assess;
+use crate::testing::*;
+
+fn over_ssh(size: usize) -> Observation {
+    let mut observation = cluster(size);
+    observation.access.via = Via::Ssh;
+    observation.access.flags = vec!["--ssh first".to_owned()];
+    observation
+}
+
+fn set(observation: &mut Observation, index: usize, flag: &str, value: &str) {
+    let process = at(observation, index).process.as_mut().unwrap();
+    process
+        .config
+        .flags
+        .insert(flag.to_owned(), value.to_owned());
+}
+
+/// The third member is stopped.
+fn stopped(is_empty: bool) -> Observation {
+    let mut observation = over_ssh(3);
+    set(
+        &mut observation,
+        3,
+        "advertise-client-urls",
+        "https://10.0.0.3:2379",
+    );
+    set(
+        &mut observation,
+        3,
+        "initial-advertise-peer-urls",
+        "https://10.0.0.3:2380",
+    );
+    let member = at(&mut observation, 3);
+    silence(member, ProbeErrorKind::Refused);
+    let process = member.process.as_mut().unwrap();
+    process.state = ProcessState::Exited;
+    process.host = Some(HostFacts {
+        storage: Some(StorageFacts {
+            is_empty,
+            ..StorageFacts::default()
+        }),
+        ..HostFacts::default()
+    });
+    observation
+}
+
+fn advice(observation: Observation) -> Vec<String> {
+    findings(observation).remove(0).remedy.commands
+}
+
+const NODE: &str = "kubectl etcd-replace node etcd-n3 --ssh first";
+
+#[test]
+fn a_missing_voter_is_reached_like_the_member_that_names_it() {
+    for (login, expected) in [
+        ("ssh://me@10.0.0.1:2222", "me@10.0.0.3:2222"),
+        ("ssh://etcd-n1", "etcd-n3"),
+        ("ssh://me@[fd00::1]", "me@10.0.0.3"),
+    ] {
+        let mut observation = over_ssh(2);
+        at(&mut observation, 1).process.as_mut().unwrap().seen_on = login.to_owned();
+        assert_eq!(
+            advice(observation),
+            [format!("kubectl etcd-health --ssh first --ssh {expected}")]
+        );
+    }
+}
+
+#[test]
+fn an_unusable_address_in_old_settings_is_not_put_in_a_command() {
+    for host in ["-v", "a b", "{address}", "localhost"] {
+        let mut observation = over_ssh(2);
+        set(
+            &mut observation,
+            1,
+            "initial-cluster",
+            &format!("etcd-n3=https://{host}:2380"),
+        );
+        assert_eq!(advice(observation), [""; 0], "{host}");
+    }
+}
+
+#[test]
+fn a_cluster_that_was_made_smaller_gets_no_new_warning() {
+    for size in [1, 3] {
+        let mut observation = over_ssh(size);
+        set(
+            &mut observation,
+            1,
+            "initial-cluster",
+            "a=https://10.0.0.4:2380,b=https://10.0.0.5:2380",
+        );
+        assert_eq!(assess(observation).verdict, Verdict::Healthy);
+    }
+    assert_eq!(ids(&assess(over_ssh(2))), ["even-voters"]);
+}
+
+#[test]
+fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() {
+    for (index, expected) in [(50_000, &[NODE][..]), (100, &[])] {
+        let mut observation = over_ssh(3);
+        let member = at(&mut observation, 3);
+        member.listed.as_mut().unwrap().is_learner = true;
+        if let Probe::Answered { value, .. } = &mut member.status {
+            (value.raft_index, value.raft_applied_index) = (index, index);
+        }
+        let found = findings(observation);
+        let learner = found.iter().find(|it| it.id == "learner-present").unwrap();
+        assert_eq!(learner.echoes, ["even-voters"]);
+        assert_eq!(learner.remedy.commands, expected);
+    }
+}
+
+#[test]
+fn a_wiped_member_is_replaced_and_not_started() {
+    assert_eq!(advice(stopped(true)), [NODE]);
+    assert!(advice(stopped(false)).concat().ends_with("start etcd"));
+}
+
+#[test]
+fn an_unstarted_entry_is_finished_or_cancelled() {
+    let mut observation = stopped(true);
+    let entry = at(&mut observation, 3).listed.as_mut().unwrap();
+    (entry.name, entry.client_urls) = Default::default();
+    let choices = findings(observation.clone()).remove(0).remedy.choices;
+    assert_eq!(choices[0].commands, [NODE]);
+    assert!(choices[1].commands[0].contains("etcd-replace remove"));
+
+    // The settings were copied from another node, so `node` would select that member.
+    set(&mut observation, 3, "name", "etcd-n1");
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(
+        remedy.text.starts_with("Set `--name=etcd-n3`"),
+        "{remedy:?}"
+    );
+}
+
+#[test]
+fn an_unlisted_node_with_unknown_data_is_not_joined() {
+    for (is_empty, expected) in [(true, &[NODE][..]), (false, &[])] {
+        let mut observation = stopped(is_empty);
+        at(&mut observation, 3).listed = None;
+        assert_eq!(advice(observation), expected);
+    }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Members that the settings of the others name, but the member list does not.
+
+use base::shell::quote;
+
+use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cluster};
+use crate::model::Via;
+
+/// The settings may be years old, so its address can belong to another machine by now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingMember {
+    pub name: String,
+    pub host: String,
+    /// The member whose `--initial-cluster` names it.
+    pub named_by: String,
+    /// The access flag that would reach its node in the same way as that member's.
+    flag: Option<String>,
+}
+
+impl ClusterView<'_> {
+    /// Those that are not listed, and whose nodes were not examined.
+    pub fn missing_members(&self) -> Vec<MissingMember> {
+        let mut found: Vec<MissingMember> = Vec::new();
+        for member in self.own().filter(|_| self.observation.has_current_list()) {
+            let list = member
+                .seen
+                .process
+                .as_ref()
+                .and_then(|it| it.config.get("initial-cluster"));
+            for (name, urls) in parse_initial_cluster(list.unwrap_or_default()) {
+                let is_seen = self.members.iter().any(|other| {
+                    let targets = [None, other.seen.process.as_ref()]
+                        .map(|it| Target::of(other.listed(), it));
+                    targets.iter().any(|it| it.name == name || it.is_at(&urls))
+                });
+                if let Some(host) = urls.first().and_then(|url| host(url))
+                    && !is_seen
+                    && found.iter().all(|other| other.name != name)
+                {
+                    found.push(MissingMember {
+                        flag: self.flag_for(member, &name, host),
+                        host: host.to_owned(),
+                        named_by: member.label().to_owned(),
+                        name,
+                    });
+                }
+            }
+        }
+        found
+    }
+
+    /// One of our commands with access flags that also name the node of `missing`. `None` if they
+    /// already do, or if the flag cannot be derived.
+    pub fn command_naming(&self, missing: &MissingMember, command: &str) -> Option<String> {
+        let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
+        let command = self
+            .commands()
+            .ours(command)
+            .replace(&format!(" --via {via}"), "");
+        let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
+        let is_named = unlisted.any(|it| {
+            let named = host(it.label()).and_then(|host| host.rsplit('@').next());
+            named == Some(&missing.host) || named == Some(&missing.name)
+        });
+        (!is_named).then(|| format!("{command} {flag}"))
+    }
+
+    fn flag_for(&self, like: &MemberView<'_>, name: &str, address: &str) -> Option<String> {
+        let place = &like.seen.process.as_ref()?.seen_on;
+        let (flag, login) = match self.observation.access.via {
+            Via::Docker if place.starts_with("unix:") => return None,
+            Via::Docker => ("--docker-host", place.as_str()),
+            _ => ("--ssh", place.strip_prefix("ssh://").unwrap_or_default()),
+        };
+        let (prefix, authority) = login.split_at(login.rfind(['@', '/']).map_or(0, |at| at + 1));
+        let port = authority
+            .rsplit_once(':')
+            .and_then(|(_, port)| port.parse::<u16>().ok());
+        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        // An ssh configuration that knows one node by name knows the others by name too.
+        let target = if host(authority) == Some(like.label()) {
+            name
+        } else {
+            address
+        };
+        let is_host = target.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && target
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
+        let destination = match target.contains(':') {
+            true => format!("{prefix}[{target}]{port}"),
+            false => format!("{prefix}{target}{port}"),
+        };
+        (is_host && !is_loopback(address)).then(|| format!("{flag} {}", quote(&destination)))
+    }
+}

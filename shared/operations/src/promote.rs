@@ -1,0 +1,322 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `node` for a learner that has caught up: makes it a voter, without touching its node.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use base::retry::Retry;
+use diagnosis::blockers::Candidate;
+use diagnosis::model::{MemberId, Observation, Refusal};
+use diagnosis::releases::UNSAFE_LEARNERS;
+use diagnosis::view::{ClusterView, MemberView, Target};
+use engine::journal::{Outcome, Run, load_all};
+use engine::{
+    Cluster, Context, Environment, Failure, Kind, Operation, Options, Report, Step, StepId,
+    StepText, Steps, Summary,
+};
+use node::view::LockHolder;
+use serde_json::json;
+
+use crate::replace::new_voter_fault;
+use crate::steps::{Lock, Observe, OnCluster};
+
+/// How long each step is repeated. The members may be electing a leader.
+const SECONDS: u32 = 30;
+
+pub struct Promotion {
+    context: Context,
+    observation: Observation,
+    /// The learner. A later member with the same name is not promoted.
+    id: MemberId,
+    foreign_lock: Option<LockHolder>,
+}
+
+impl Promotion {
+    /// The unfinished promotion of a working member, or a new one if it is a learner.
+    pub(crate) fn run_for(
+        candidate: &Candidate<'_>,
+        named: &str,
+        options: &Options,
+    ) -> Result<Option<Run>, ShownError> {
+        let view = &candidate.view;
+        let working = candidate
+            .member()
+            .filter(|it| it.health.is_healthy() && !view.has_wrong_data(it.id()));
+        let Some((entry, cluster)) = working
+            .and_then(MemberView::listed)
+            .zip(view.observation.cluster_id)
+        else {
+            return Ok(None);
+        };
+        let new = Run {
+            cluster: cluster.to_string(),
+            member: entry.name.clone(),
+            old_id: Some(entry.id),
+            ..Run::new(Kind::Promote, named)
+        };
+        let unfinished = load_all(&options.runs)?.into_iter().find(|run| {
+            run.is_unfinished()
+                && (run.operation, &run.cluster, run.old_id)
+                    == (new.operation, &new.cluster, new.old_id)
+        });
+        Ok(unfinished.or(candidate.awaits_promotion().then_some(new)))
+    }
+
+    pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
+        let cluster = environment.cluster();
+        let observation = cluster.observe_fully().await?;
+        run.check_cluster(&observation)?;
+        Ok(Self::new(environment, cluster, observation, run.clone()).await)
+    }
+
+    pub(crate) async fn new(
+        environment: Environment,
+        cluster: Cluster,
+        observation: Observation,
+        run: Run,
+    ) -> Self {
+        let lock = cluster.lock_holder(&observation).await.unwrap_or_default();
+        let mut promotion = Self {
+            id: run.old_id.unwrap_or_default(),
+            foreign_lock: lock.filter(|holder| holder.run != run.run),
+            context: Context::new(cluster, environment.options, environment.printer, run),
+            observation,
+        };
+        let target = promotion.candidate().target;
+        promotion.context.set_peers(&promotion.observation, &target);
+        promotion
+    }
+
+    fn is_voter(&self) -> bool {
+        self.candidate().member().is_some_and(MemberView::is_voter)
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let candidate = self.candidate();
+        let fixed = candidate
+            .versions()
+            .filter_map(|it| UNSAFE_LEARNERS.fixed_in(it))
+            .max();
+        let defect = fixed.map(|fixed| {
+            format!(
+                "This etcd release may not store a promotion correctly. Upgrade to {fixed} or later \
+                 before you upgrade to the next minor version."
+            )
+        });
+        let voters = candidate.other_voters().count() + 1;
+        let even = format!("An even number of voting members ({voters}) adds no fault tolerance.");
+        defect
+            .into_iter()
+            .chain(voters.is_multiple_of(2).then_some(even))
+            .collect()
+    }
+}
+
+#[async_trait(?Send)]
+impl Operation for Promotion {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        let run = self.context.run();
+        Summary {
+            schema: "kubectl-etcd/promote-plan/v1",
+            cluster_id: self.observation.cluster_id,
+            title: format!(
+                "promote the learner \"{}\" ({}) of cluster {}",
+                run.member, self.id, run.cluster
+            ),
+            confirmation: run.member,
+            details: json!({ "target": self.candidate().target, "id": self.id }),
+            notes: self.notes(),
+            refusals: self.refusals(),
+            ..Summary::default()
+        }
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        let effect = "Check every member. This changes nothing.".to_owned();
+        vec![
+            Box::new(Observe { effect }),
+            Box::new(Lock { data_dir: None }),
+            Box::new(Promote),
+            Box::new(Verify),
+        ]
+    }
+
+    fn can_roll_back(&self) -> bool {
+        !self.is_voter()
+    }
+
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        let (outcome, reason) = match self.is_voter() {
+            true => (
+                Outcome::Overtaken,
+                "etcd cannot make a voter a learner again",
+            ),
+            false if self.observation.has_current_list() => {
+                (Outcome::RolledBack, "the member is not a voter")
+            }
+            false => {
+                return Err(Failure::failed(
+                    "cannot roll back, because no quorum confirmed the member list",
+                ));
+            }
+        };
+        Ok((
+            outcome,
+            format!("nothing to roll back: {reason}; the run is closed"),
+        ))
+    }
+
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        Ok((!self.is_voter()).then_some(Outcome::Refused))
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        Ok(Report {
+            subject: format!("member \"{}\"", self.context.run().member),
+            result: "it is a healthy voting member".to_owned(),
+            ..Report::new(
+                &self.context,
+                "kubectl-etcd/promote-report/v1",
+                Outcome::Promoted,
+            )
+        })
+    }
+}
+
+#[async_trait(?Send)]
+impl OnCluster for Promotion {
+    fn candidate(&self) -> Candidate<'_> {
+        let view = ClusterView::new(&self.observation);
+        let target = match view.member(self.id) {
+            Some(member) => Target::of(member.listed(), None),
+            None => Target {
+                name: self.id.to_string(),
+                ..Target::default()
+            },
+        };
+        Candidate::new(view, target)
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        let mut found = self.candidate().promotion_blockers();
+        found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        self.context.options.mark_overridden(found)
+    }
+
+    async fn observe(&mut self, hashes: bool) -> Result<(), Failure> {
+        self.observation = self.context.observe(hashes).await?;
+        Ok(())
+    }
+}
+
+struct Promote;
+
+#[async_trait(?Send)]
+impl Step<Promotion> for Promote {
+    fn id(&self) -> StepId {
+        StepId::Promote
+    }
+
+    fn is_done(&self, promotion: &Promotion) -> bool {
+        promotion.is_voter()
+    }
+
+    fn describe(&self, promotion: &Promotion) -> StepText {
+        let (candidate, arguments) = (
+            promotion.candidate(),
+            format!("member promote {}", promotion.id),
+        );
+        StepText::new(
+            format!(
+                "Make {} a voting member. It keeps running with its data. This cannot be rolled back.",
+                candidate.target.name
+            ),
+            [candidate
+                .view
+                .commands()
+                .etcdctl(candidate.leader(), &arguments)],
+        )
+    }
+
+    async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
+        let mut retry = Retry::for_seconds(SECONDS);
+        loop {
+            // etcd also promotes a learner that has just stopped, which can cost the quorum.
+            promotion.recheck().await?;
+            // The response to an earlier attempt may have been lost.
+            if promotion.is_voter() {
+                return Ok(());
+            }
+            match request_promotion(promotion, promotion.id).await {
+                Err(Failure::Failed(_)) if retry.again() => promotion.context.pause().await?,
+                result => return result,
+            }
+        }
+    }
+}
+
+/// Only the leader can promote a learner when authentication is enabled.
+pub(crate) async fn request_promotion(
+    operation: &impl OnCluster,
+    id: MemberId,
+) -> Result<(), Failure> {
+    let (context, candidate) = (operation.context(), operation.candidate());
+    context.may_change().await?;
+    let client = match candidate
+        .survivors()
+        .find(|it| Some(it.id()) == candidate.leader())
+    {
+        Some(leader) => context.cluster.client(leader.endpoint()).await?,
+        None => context.survivor().await?,
+    };
+    Ok(client.member_promote(id).await.map(drop)?)
+}
+
+/// A learner serves no hash, so its data can only be compared after the promotion.
+struct Verify;
+
+#[async_trait(?Send)]
+impl Step<Promotion> for Verify {
+    fn id(&self) -> StepId {
+        StepId::Verify
+    }
+
+    fn is_done(&self, _: &Promotion) -> bool {
+        false
+    }
+
+    fn describe(&self, promotion: &Promotion) -> StepText {
+        StepText::new(
+            "Check that all running members have the same leader and data, and release the lock.",
+            [promotion.candidate().etcdctl("endpoint hashkv --cluster")],
+        )
+    }
+
+    async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
+        let mut retry = Retry::for_seconds(SECONDS);
+        loop {
+            promotion.observe(true).await?;
+            let options = &promotion.context.options;
+            match new_voter_fault(&promotion.candidate(), options) {
+                None => return Ok(()),
+                Some(_) if retry.again() => promotion.context.pause().await?,
+                Some(fault) => {
+                    return Err(fault
+                        .hinted(format!(
+                            "For the next step, run:\n  {}",
+                            options.health_command()
+                        ))
+                        .into());
+                }
+            }
+        }
+    }
+}
