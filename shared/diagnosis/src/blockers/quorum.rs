@@ -156,7 +156,7 @@ impl ClusterView<'_> {
         // The dry run copies files, so a cheaper check comes first if it could show more.
         let is_unseen = down.clone().any(|m| m.seen.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
-        let commands = paused
+        let commands: Vec<_> = paused
             .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
             .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
             .chain((needs_check || is_incomplete).then(|| self.recover_command()))

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use base::shell::quote;
-use diagnosis::model::MemberId;
 use diagnosis::view::followed_leader;
 use engine::journal::Event;
 use engine::{Failure, Options, Step, StepId, StepText};
