@@ -8,7 +8,6 @@ mod cause;
 mod cause_tests;
 mod cluster;
 mod membership;
-mod procedure;
 mod promotion;
 pub(crate) mod quorum;
 mod removal;
