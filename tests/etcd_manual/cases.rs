@@ -4,7 +4,7 @@
 
 use crate::site::NODES;
 use crate::steps::Action::{
-    Add, Chown, Configure, FillDisk, GiveToRoot, Promote, Remove, Restore, Start, Stop, Wipe,
+    Add, Chown, Configure, FillDisk, GiveToRoot, Grow, Promote, Remove, Restore, Start, Stop, Wipe,
 };
 use crate::steps::{Action, Step};
 
@@ -34,7 +34,8 @@ pub fn all() -> Vec<Case> {
     };
     let mut cases = vec![
         on_last("host/owner", &[Stop, GiveToRoot, Start]),
-        on_last("host/full-disk", &[Stop, FillDisk, Start]),
+        on_last("host/full-disk", &[FillDisk, Grow]),
+        on_last("host/full-disk-running", &[Stop, FillDisk, Start]),
         // This member's log does not show that it was removed.
         on_last("replace/stopped-before-removal", &[Stop, Remove]),
     ];

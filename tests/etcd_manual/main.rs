@@ -61,6 +61,7 @@ fn following_the_report_finishes_the_procedure() {
                     println!("{}", fs::read_to_string(&transcript).unwrap());
                 }
                 failed.push(name);
+                site.end_leftovers();
             }
         }
     }
@@ -84,6 +85,10 @@ fn run(site: &Site, case: &Case, transcript: &Path) -> String {
     operator.wait_until_settled();
     writes.write_to_each_node(site);
     let rounds = operator.follow_reports();
+    assert!(
+        !rounds.is_empty() || !case.name.starts_with("host/"),
+        "the fault was not reported"
+    );
     let lost = writes.check(site, operator.has_accepted_loss);
     format!("followed {rounds:?}, gave up {lost:?}")
 }

@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use lab::{OF_THE_MACHINE, Output, PATIENCE, until, user_command};
 use serde_json::Value;
@@ -28,6 +28,7 @@ pub struct Operator<'a> {
     /// The health check that was printed last.
     check: String,
     transcript: File,
+    began: Instant,
     pub has_accepted_loss: bool,
 }
 
@@ -77,12 +78,18 @@ impl<'a> Operator<'a> {
             ),
             check: format!("kubectl etcd-health{}", access.collect::<String>()),
             transcript: File::create(transcript).unwrap(),
+            began: Instant::now(),
             has_accepted_loss: false,
         }
     }
 
     pub fn note(&self, text: &str) {
-        writeln!(&self.transcript, "{text}").unwrap();
+        writeln!(
+            &self.transcript,
+            "[{} s] {text}",
+            self.began.elapsed().as_secs()
+        )
+        .unwrap();
     }
 
     fn shell(&self, line: &str) -> Output {
@@ -242,6 +249,7 @@ fn commands(finding: &Value) -> Vec<&str> {
 }
 
 fn first_choice(output: &str) -> Vec<String> {
+    let output = output.replace("&&\n", "&&");
     let lines = output
         .lines()
         .map(str::trim)

@@ -90,27 +90,34 @@ impl Site {
         }
     }
 
+    /// A failed repair can leave a helper process that holds a lock.
+    pub fn end_leftovers(&self) {
+        if let Nodes::Systemd(lab) = &self.lab {
+            NODES
+                .into_iter()
+                .try_for_each(|node| lab.power_cycle(node))
+                .unwrap();
+        }
+    }
+
     fn clear(&self, node: usize) -> Result<()> {
         match &self.lab {
-            Nodes::Systemd(lab) => {
-                // The reboot ends leftover helpers and empties the journal.
-                self.shell(
-                    node,
-                    "rm -rf /etc/systemd/system/etcd.service.d; systemctl --no-reload disable etcd",
-                )?;
-                lab.power_cycle(node)?;
-                self.shell(node, "systemctl enable etcd")?;
-            }
+            Nodes::Systemd(_) => self.shell(
+                node,
+                "systemctl stop --no-block etcd; systemctl kill -s KILL etcd || true; systemctl stop etcd; \
+                 rm -rf /etc/systemd/system/etcd.service.d; systemctl daemon-reload; systemctl reset-failed; \
+                 journalctl --rotate; rm -f /run/log/journal/*/*@*",
+            )?,
             Nodes::Docker(_) => {
                 let all = self.node(node).docker(["ps", "--all", "--quiet"]).ok()?;
                 self.node(node)
                     .docker(["rm", "--force"])
                     .args(all.lines())
                     .try_it();
-                self.shell(node, &format!("chmod -R a+rX /etc/kubernetes; if findmnt -t tmpfs {VOLUME}; then umount -l {VOLUME}; fi"))?;
+                self.shell(node, "chmod -R a+rX /etc/kubernetes")?;
             }
         }
-        self.shell(node, &format!("find {VOLUME} -mindepth 1 -delete"))
+        self.shell(node, &format!("if findmnt -t tmpfs {VOLUME}; then umount -l {VOLUME}; fi; find {VOLUME} -mindepth 1 -delete"))
     }
 
     fn first_settings(&self, index: usize, members: usize) -> Settings {

@@ -24,6 +24,8 @@ pub enum Action {
     Chown,
     GiveToRoot,
     FillDisk,
+    /// Writes a value for which the database has no room.
+    Grow,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -90,6 +92,12 @@ impl Step {
                     .args(["snapshot", "restore"]);
                 restore.arg(site.snapshot()).args(flags).ok().map(drop)
             }
+            Action::Grow => site
+                .etcdctl(0)
+                .args(["put", "large"])
+                .input(vec![b'x'; 1 << 20])
+                .ok()
+                .map(drop),
             Action::Wipe => site.shell(node, &format!("mv {DATA} {DATA}.old")),
             Action::Chown => site.shell(node, &format!("chown -R {OWNER} {VOLUME}")),
             Action::GiveToRoot => site.shell(node, &format!("chown -R 0:0 {DATA}")),

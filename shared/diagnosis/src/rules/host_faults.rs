@@ -5,6 +5,7 @@
 use base::human::human_bytes;
 use base::shell::join;
 
+use super::family::disk::NO_ROOM;
 use crate::model::{FileSystem, Finding, Ownership, StorageFacts, Via};
 use crate::view::{ClusterView, MemberView};
 
@@ -12,8 +13,8 @@ use crate::view::{ClusterView, MemberView};
 const NEEDED_BYTES: u64 = 128 << 20;
 /// A mistaken `--data-dir` must not give one of these to etcd's user.
 const SYSTEM_DIRECTORIES: &[&str] = &[
-    "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var", "/var/lib",
-    "/var/log", "/var/tmp",
+    "/", "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var",
+    "/var/lib", "/var/log", "/var/tmp",
 ];
 
 impl<'a> MemberView<'a> {
@@ -36,6 +37,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     };
     // A short report shows only the first lines, and the log line repeats the title.
     finding.evidence.rotate_left(logged);
+
     // Without a quorum, only the next check can tell whether a start is safe.
     let process = member
         .seen
@@ -46,10 +48,12 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
-fn without_facts(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
+fn without_facts(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     if !matches!(view.observation.access.via, Via::Ssh | Via::Local) {
-        finding.remedy.text +=
-            " With `--ssh`, this check also reads the owner and the disk usage on the node.";
+        return finding.shown_by(
+            "node",
+            "the owner and the disk usage are only read with `--ssh`",
+        );
     }
     let program = if finding.id == "perm" {
         ["namei", "-l"]
@@ -160,9 +164,20 @@ fn full(
         finding = finding.shown_by("largest entries beside the data", entries.join(", "));
     }
     let text = format!(
-        "First free at least {}: move or delete files that you do not need, or enlarge the file \
+        "Free at least {}: move or delete files that you do not need, or enlarge the file \
          system. Do not delete anything in etcd's `member` directory or its write-ahead log.",
         size(NEEDED_BYTES - system.free_bytes)
     );
     finding.remedied(text).with_command(list("-h"))
+}
+
+/// The warning for a working member whose log has reported a full disk, if it is still full.
+pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let system = member.storage()?.file_system.as_ref()?;
+    let is_full = system.is_out_of_inodes || system.free_bytes < NEEDED_BYTES / 2;
+    let finding = NO_ROOM.finding(
+        member.subject(),
+        "etcd fails as soon as its database or its log must grow",
+    );
+    is_full.then(|| full(view, member, finding, system))
 }

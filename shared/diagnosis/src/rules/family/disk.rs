@@ -7,7 +7,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 /// How fast the disk takes what etcd writes.
 pub(crate) const FAMILY: Family = Family {
     name: "disk",
-    rules: &[SLOW, COMMIT_SLOW],
+    rules: &[SLOW, COMMIT_SLOW, NO_ROOM],
     check,
 };
 
@@ -37,6 +37,18 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
     meaning: "etcd writes its database in batches; when that is slow, requests queue up.",
     remedy: "Give etcd a dedicated SSD, and check what else writes to the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
+};
+
+pub(crate) const NO_ROOM: Rule = Rule {
+    id: "disk-space-low",
+    title: "the file system of a running member is full",
+    severity: Severity::Warning,
+    rank: rank::OWN,
+    condition: "the log reports a full disk, and the node has less than 64 MiB or no inode free there",
+    authority: "etcd (size of a log segment)",
+    meaning: "etcd keeps running until it has used up the space that it has already allocated.",
+    remedy: "Free up space on that file system.",
+    reference: "docs/guides/replace.md",
 };
 
 /// One histogram and the steps from which it is worth a word, in seconds.

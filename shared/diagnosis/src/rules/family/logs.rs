@@ -47,6 +47,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(left_over(view, member, log));
         } else if member.health.is_healthy() {
             findings.extend(log.troubles().filter_map(|f| healthy(view, member, log, f)));
+            findings.extend(host_faults::about_to_fail(view, member));
         } else {
             let told = view.own().any(|m| m.seen.alarms.value().is_some());
             let found = log

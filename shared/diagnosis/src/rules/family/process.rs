@@ -85,7 +85,7 @@ pub(super) const LOCKED: Rule = Rule {
     authority: "etcd (server/storage/backend.go)",
     meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
               very slow. The data is intact.",
-    remedy: "Find that process with `fuser -v …/member/snap/db` on the node, and stop it.",
+    remedy: "Find that process with `fuser -v DATA_DIR/member/snap/db` on the node, and stop it.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 const RESTARTED: Rule = Rule {

@@ -107,6 +107,7 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
         let mut observation = over_ssh(3);
         let member = at(&mut observation, 3);
         member.listed.as_mut().unwrap().is_learner = true;
+        member.process.as_mut().unwrap().started_at = Some(now());
         if let Probe::Answered { value, .. } = &mut member.status {
             (value.raft_index, value.raft_applied_index) = (index, index);
         }

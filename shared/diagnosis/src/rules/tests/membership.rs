@@ -305,7 +305,8 @@ fn an_address_that_matches_no_member_is_never_healthy() {
         let top = &report.findings[0];
         assert_eq!(top.id, "address-not-listed");
         assert_eq!(top.subject.to_string(), "member 10.0.0.9:2379");
-        assert!(report.findings.iter().all(|f| f.remedy.commands.is_empty()));
+        let mut commands = report.findings.iter().flat_map(|f| f.remedy.all_commands());
+        assert!(commands.all(|command| command.starts_with("kubectl etcd-health")));
     };
     for kind in [Refused, DialTimeout, Dns, UnknownCa] {
         check(1, &|m| silence(m, kind), Verdict::Degraded);
