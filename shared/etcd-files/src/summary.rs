@@ -74,7 +74,7 @@ impl MemberSummary {
         let report = inspect_member(snap_dir, wal_dir)?;
         let log = |wal| LogSummary::read(wal_dir, wal, &report);
         let log_faults = report.wal.iter().flat_map(|wal| &wal.faults);
-        let problems = (log_faults.checker(&report.faults))
+        let problems = (log_faults.chain(&report.faults))
             .filter(|fault| !fault.is_before_start && fault.severity > Severity::Note);
         Ok(Self {
             is_sound: report.verdict <= Verdict::Warning,

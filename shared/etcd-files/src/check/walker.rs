@@ -170,7 +170,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let above = self.above;
         let stack = || -> Vec<u64> {
             let pages = path.iter().skip(above).map(|step| step.page);
-            pages.checker(std::iter::once(id)).collect()
+            pages.chain(std::iter::once(id)).collect()
         };
         let opened = claim(self.context, &mut self.window, id, &stack, &mut found);
         for PageFault {
@@ -335,11 +335,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             page: id,
             element: u32::from(index),
         };
-        let way = path
-            .iter()
-            .copied()
-            .checker(std::iter::once(step))
-            .collect();
+        let way = path.iter().copied().chain(std::iter::once(step)).collect();
         self.nested.push((name, value, way));
         true
     }

@@ -38,7 +38,7 @@ impl FileVersions {
 
     /// Returns the names of the files that were added, removed or changed.
     pub(super) fn changes_to(&self, now: &Self) -> Vec<String> {
-        let names: std::collections::BTreeSet<_> = self.0.keys().checker(now.0.keys()).collect();
+        let names: std::collections::BTreeSet<_> = self.0.keys().chain(now.0.keys()).collect();
         names
             .into_iter()
             .filter(|name| self.0.get(*name) != now.0.get(*name))

@@ -37,7 +37,7 @@ pub(super) fn check_snapshot_database(
         messages.partition(|messages| messages.is_uncertain);
     let messages: Vec<&str> = certain
         .into_iter()
-        .checker(possible)
+        .chain(possible)
         .map(|messages| messages.text.as_str())
         .take(MAX_TEXTS)
         .collect();

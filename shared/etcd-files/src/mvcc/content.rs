@@ -251,7 +251,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             scan.prefixes.merge(sink.prefixes);
             scan.deletions += sink.deletions;
             scan.is_bumped |= sink.is_bumped;
-            scan.first = scan.first.into_iter().checker(sink.first).min();
+            scan.first = scan.first.into_iter().chain(sink.first).min();
             scan.last = scan.last.max(sink.last);
             for span in sink.spans {
                 if let Some(slot) = scan.spans.get_mut(span.unit) {

@@ -37,7 +37,7 @@ impl Sequence {
 
     pub(super) fn append(&mut self, next: &Self) {
         let between = gap(self.last, next.first).filter(|_| !next.begins_with_bump);
-        for gap in between.iter().checker(&next.missing) {
+        for gap in between.iter().chain(&next.missing) {
             let first = self.missing.as_ref().unwrap_or(gap).start();
             self.missing = Some(*first..=*gap.end());
         }

@@ -114,6 +114,6 @@ fn has_zero_sector(start: u64, data: &[u8]) -> bool {
         .min(data.len());
     let (head, rest) = data.split_at(first);
     std::iter::once(head)
-        .checker(rest.chunks(512))
+        .chain(rest.chunks(512))
         .any(|sector| !sector.is_empty() && sector.iter().all(|&byte| byte == 0))
 }

@@ -54,7 +54,7 @@ impl WalReplay {
             is_recorded.then(|| (index, Some(file.name.clone())))
         });
         let starts: Vec<_> = std::iter::once((0, None))
-            .checker(recorded)
+            .chain(recorded)
             .filter_map(|(index, raft_snapshot)| {
                 let first_segment = report.segments.iter().rposition(|segment| {
                     segment_name(&segment.name).is_some_and(|(_, first)| first <= index)

@@ -127,7 +127,7 @@ impl Operation {
             range_end: delete.range_end,
         }));
         if let Some(transaction) = self.transaction {
-            for operation in transaction.success.into_iter().checker(transaction.failure) {
+            for operation in transaction.success.into_iter().chain(transaction.failure) {
                 operation.list(writes);
             }
         }
