@@ -8,8 +8,8 @@ mod messages;
 
 use std::path::Path;
 
-use cluster::machine::LocalMachine;
 use containerd::Containerd;
+use machine::LocalMachine;
 
 const ETCD: [(&str, &str); 2] = [
     ("io.kubernetes.pod.namespace", "kube-system"),
@@ -35,7 +35,7 @@ async fn where_no_runtime_listens_nothing_is_known() {
 }
 
 async fn runs(socket: &Path, labels: &[(&str, &str)]) -> Option<bool> {
-    cluster::cri::runs(
+    machine::cri::runs(
         &LocalMachine::new(Default::default()),
         socket.to_str()?,
         labels,

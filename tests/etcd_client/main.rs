@@ -11,12 +11,12 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::etcd::wire::{
+use diagnosis::model::{ListedMember, MemberId};
+use etcd_api::wire::{
     Compare, CompareUnion, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
-use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError};
-use diagnosis::model::{ListedMember, MemberId};
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError};
 use lab::loopback::EtcdProcesses;
 use lab::setup::{EtcdBinaries, EtcdRelease, ReferenceClient};
 use lab::{PATIENCE, Run};

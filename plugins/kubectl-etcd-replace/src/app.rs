@@ -20,7 +20,7 @@ use crate::{completion, exit};
     display_name = "kubectl etcd-replace",
     bin_name = "kubectl etcd-replace",
     version,
-    long_version = cluster::machine::long_version(env!("CARGO_PKG_VERSION")),
+    long_version = machine::long_version(env!("CARGO_PKG_VERSION")),
     after_help = EXAMPLES
 )]
 struct App {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cli::output::Printer;
 use cli::system::stopped;
-use cluster::kubernetes::helper_pod::remove_all;
+use kubernetes::helper_pod::remove_all;
 use node::remove_helper_containers;
 
 /// After this time, the user is told what the command is waiting for.

@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
+use kubernetes::{Selection, context_names};
 
 use crate::access::{Topology, TopologyCache};
-use crate::kubernetes::{Selection, context_names};
 
 /// The candidates of the flags that say how etcd is reached, by the flags' ids; the words before
 /// the cursor tell which kubeconfig is meant.
@@ -78,9 +78,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
         context,
         ..Selection::default()
     };
-    let current = crate::kubernetes::current_context(&selection)
-        .ok()
-        .flatten();
+    let current = kubernetes::current_context(&selection).ok().flatten();
     // The clusters of other contexts would only be in the way, where this one was seen.
     let of_context: Vec<Topology> = known
         .iter()
@@ -105,7 +103,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
         }
     }
     names.remove("");
-    let live = cli::completion::within(crate::kubernetes::etcd_node_names(&selection));
+    let live = cli::completion::within(kubernetes::etcd_node_names(&selection));
     for (node, address) in live.unwrap_or_default() {
         names
             .entry(node)

@@ -4,10 +4,5 @@
 
 pub mod access;
 pub mod completion;
-pub mod cri;
-pub mod etcd;
-pub mod kubernetes;
-pub mod machine;
 pub mod observe;
 pub mod postmortem;
-pub mod systemd;

@@ -8,21 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::retry::{PAUSE, Retry};
 use cluster::access::api::etcdctl::PodAsker;
 use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts};
-use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use diagnosis::view::ClusterView;
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use net::TlsMaterial;
+use node::view::LockHolder;
+use node::{NodeRequest, Opened};
 use tokio::sync::mpsc;
-
-use base::retry::{PAUSE, Retry};
 
 use crate::lock::key;
 use crate::{Backend, Options, endpoints};
-use node::view::LockHolder;
-use node::{NodeRequest, Opened};
 
 /// How long the members may be silent while only another cluster responds.
 const SILENCE_SECONDS: u32 = 10;

@@ -2,9 +2,9 @@
 
 //! The endpoints of each cluster, where several run on the same nodes.
 
-use cluster::etcd::Endpoint;
 use diagnosis::model::{ClusterId, Observation};
 use diagnosis::view::ClusterView;
+use etcd_api::Endpoint;
 
 /// The endpoints at which members of `cluster` respond.
 pub fn of_cluster(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use base::error::{Kind, ShownError};
-use cluster::etcd::EtcdError;
 use diagnosis::model::Refusal;
+use etcd_api::EtcdError;
 use node::NodeError;
 
 use crate::journal::JournalError;

@@ -6,10 +6,10 @@ use std::cell::Cell;
 
 use base::error::ShownError;
 use base::retry::{PAUSE, Retry};
-use cluster::etcd::EtcdClient;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{ClusterId, ListedMember, MemberId, Observation};
 use diagnosis::view::{ClusterView, MemberView, Target, followed_leader, labels};
+use etcd_api::EtcdClient;
 
 use crate::{Context, Failure};
 

@@ -3,13 +3,12 @@
 //! Finds the member that the user named by its node, name, id or address.
 
 use base::error::ShownError;
-use cluster::etcd::Endpoint;
+use diagnosis::model::ClusterId;
 use diagnosis::model::{
     EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
 };
-
-use diagnosis::model::ClusterId;
 use diagnosis::view::{ClusterView, Target};
+use etcd_api::Endpoint;
 
 use crate::journal::Run;
 use crate::{Cluster, endpoints};

@@ -3,10 +3,10 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{DiscoveredNode, Settings};
-use cluster::etcd::Endpoint;
 use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation, Refusal};
 use diagnosis::rules::member_health;
 use diagnosis::view::Target;
+use etcd_api::Endpoint;
 
 use super::MemberManager;
 

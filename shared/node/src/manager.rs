@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::machine::Machine;
+use machine::Machine;
 use serde::{Deserialize, Serialize};
 
 use super::NodeError;

@@ -120,7 +120,7 @@ mod tests {
             ["discovery-endpoints", "discovery-token"]
         );
         let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
-        let removed = forbidden(&cluster::access::parse_config_file("/c", text).unwrap());
+        let removed = forbidden(&etcd_api::config::parse_config_file("/c", text).unwrap());
         let edited = edit(text, &NewStart { removed, ..new() }).unwrap();
         assert!(edited.starts_with("name: a\n"), "{edited}");
     }

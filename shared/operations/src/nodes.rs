@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
-use cluster::machine::Machine;
 use diagnosis::model::{Observation, ProcessKind};
 use diagnosis::view::{MemberView, Target};
 use engine::Context;
 use engine::target::Located;
+use machine::Machine;
 use node::{MemberManager, NodeRequest, Opened};
 
 pub struct ReachedNode {

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cluster::etcd::{EtcdClient, EtcdError, wire};
+use etcd_api::{EtcdClient, EtcdError, wire};
 
 /// So many keys make a bucket with branch pages, which the damage needs.
 const KEYS: usize = 1000;

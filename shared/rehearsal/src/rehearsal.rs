@@ -206,7 +206,7 @@ impl Rehearsal {
     }
 }
 
-async fn client(settings: &Settings) -> Result<::cluster::etcd::EtcdClient, ShownError> {
+async fn client(settings: &Settings) -> Result<etcd_api::EtcdClient, ShownError> {
     let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
     let members = cluster.observe_fully().await?.members;
     let endpoint = members.into_iter().find_map(|member| member.endpoint);

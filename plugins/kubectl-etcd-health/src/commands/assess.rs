@@ -5,12 +5,12 @@
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::{Settings, TopologyCache, open};
-use cluster::kubernetes::helper_pod::remove_all;
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::model::{Assessment, Verdict};
 use diagnosis::rules::assess;
 use health_report::ReportOptions;
+use kubernetes::helper_pod::remove_all;
 
 use super::check_args::{CheckArgs, FailOn};
 use crate::exit;

@@ -7,9 +7,9 @@ use cli::output::Printer;
 use cli::system::stopped;
 use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{Environment, follows_context, settings, with_password};
-use cluster::kubernetes::{Selection, cluster_roles, current_context};
 use diagnosis::model::Via;
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
+use kubernetes::{Selection, cluster_roles, current_context};
 
 use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
 use super::check_args::CheckArgs;

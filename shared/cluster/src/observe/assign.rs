@@ -6,11 +6,11 @@ use diagnosis::model::{
     KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe,
     ProcessObservation, TlsObservation,
 };
+use etcd_api::{Endpoint, is_unspecific};
 
 use super::Asked;
-use super::owners::{Listed, client_endpoints, is_unspecific, owners, peer_endpoints};
+use super::owners::{Listed, client_endpoints, owners, peer_endpoints};
 use super::reference_list::ReferenceList;
-use crate::etcd::Endpoint;
 
 /// A peer port's handshake: the peer URL's endpoint and the outcome.
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);

@@ -9,6 +9,8 @@ use diagnosis::model::{
     ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
     Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
 };
+use etcd_api::Endpoint;
+use etcd_api::config::endpoints_of;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use net::TlsMaterial;
@@ -19,10 +21,9 @@ use tokio::time::Instant;
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
 use super::owners::peer_endpoints;
-use super::second_look::{self, Doubt};
+use super::recheck::{self, Doubt};
 use super::{Asked, Asker, Reached, SampleCache, named, neighbours, peer_traffic, reference_list};
-use crate::access::{Access, Arrival, endpoints_of};
-use crate::etcd::Endpoint;
+use crate::access::{Access, Arrival};
 
 /// After the first member has answered, how long the others may take at most before the revision
 /// for HashKV is fixed. A member that answers later is asked for the same revision.
@@ -104,7 +105,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     }
     let mut list =
         reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
-    if let Some(doubt) = second_look::due(&list, &gathering.asked) {
+    if let Some(doubt) = recheck::due(&list, &gathering.asked) {
         gathering.look_again(doubt).await;
         list = reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
     }
@@ -382,7 +383,7 @@ impl Gathering {
 
     /// Asks once more, and puts the new answers in the place of the old ones.
     async fn look_again(&mut self, doubt: Doubt) {
-        let look = second_look::take(&self.asker, &self.asked, doubt).await;
+        let look = recheck::take(&self.asker, &self.asked, doubt).await;
         self.notes.extend(look.note);
         for answer in look.answers {
             let old = self

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use diagnosis::model::HttpHealth;
-
-use crate::etcd::HttpPage;
+use etcd_api::HttpPage;
 
 /// Reads `/health`: `{"health":"true","reason":""}` (3.4 has no reason; a plain "true" before 3.3).
 pub fn health(url: String, page: &HttpPage) -> HttpHealth {

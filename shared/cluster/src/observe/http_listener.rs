@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use diagnosis::model::{Distribution, MemberObservation, Probe, ProbeErrorKind, Via};
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
+use machine::{Machine, Socket};
 
 use super::Asker;
 use crate::access::DiscoveredNodes;
-use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
-use crate::machine::{Machine, Socket};
 
 const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
 const ONLY_LOOPBACK: &str =

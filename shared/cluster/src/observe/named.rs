@@ -6,10 +6,10 @@
 //! may then be the only evidence that the cluster had other members.
 
 use diagnosis::model::{Distribution, MemberObservation, Probe};
+use etcd_api::{Endpoint, is_unspecific};
 
-use super::owners::{is_unspecific, peer_endpoints};
+use super::owners::peer_endpoints;
 use crate::access::NamedNode;
-use crate::etcd::Endpoint;
 
 /// An entry for each named node that shows no etcd process and matches no listed member.
 /// `failures` holds the places that showed no process, each with the reason.

@@ -6,10 +6,9 @@
 use std::collections::BTreeSet;
 
 use diagnosis::model::{ListedMember, ProcessObservation};
+use etcd_api::{Endpoint, is_unspecific};
 
 use super::Asked;
-use super::owners::is_unspecific;
-use crate::etcd::Endpoint;
 
 /// etcd's usual client port.
 const CLIENT_PORT: u16 = 2379;

@@ -6,8 +6,7 @@ use std::cell::OnceCell;
 use std::cmp::Reverse;
 
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
-
-use crate::etcd::Endpoint;
+use etcd_api::{Endpoint, is_unspecific};
 
 /// A member of the list with what else is known of it.
 pub struct Listed<'a> {
@@ -145,14 +144,6 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .filter_map(|url| Endpoint::parse(url, true).ok())
         .filter(|endpoint| !is_unspecific(&endpoint.host))
         .collect()
-}
-
-/// A loopback or wildcard address, which every machine has.
-pub(crate) fn is_unspecific(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 /// A member's peer URLs as endpoints.

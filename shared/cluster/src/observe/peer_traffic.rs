@@ -8,11 +8,11 @@
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{MemberId, MemberObservation};
+use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::http_listener::HttpListeners;
-use crate::etcd::Endpoint;
 
 /// A member that has no contact with the leader starts an election within 2 s by default.
 const WATCH: Duration = Duration::from_secs(3);

@@ -252,8 +252,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::etcd::Endpoint;
     use diagnosis::model::{EtcdConfig, LogTail, MemberId, Probe, ReadProbe, ResponseHeader};
+    use etcd_api::Endpoint;
 
     fn entry(id: u64) -> ListedMember {
         ListedMember {

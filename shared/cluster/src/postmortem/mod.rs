@@ -6,8 +6,8 @@
 mod candidate;
 mod copy;
 mod evidence;
+mod location;
 mod mounts;
-mod place;
 mod read;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

@@ -10,15 +10,15 @@ use db_report::{
 };
 use diagnosis::model::{Assessment, Evidence};
 use futures_util::future::join_all;
+use machine::Machine;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::candidate::{Candidate, candidates};
 use super::copy::{CopyError, copy_file};
 use super::evidence::{is_sound, of_database, of_file_faults, of_files};
-use super::place::{Place, find};
+use super::location::{Place, find};
 use crate::access::DiscoveredNodes;
-use crate::machine::Machine;
 
 /// How long the files of this machine are read: some gigabytes from a good disk.
 const READ_DEADLINE: Duration = Duration::from_secs(10);

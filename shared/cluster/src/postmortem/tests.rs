@@ -104,7 +104,7 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
         .unwrap();
     let options = PostmortemOptions::default();
     options.nodes.set(vec![crate::access::DiscoveredNode {
-        machine: Ok(crate::machine::local(&Default::default()).unwrap()),
+        machine: Ok(machine::local(&Default::default()).unwrap()),
         installation: None,
         names: Vec::new(),
         is_from_member_list: false,
@@ -164,7 +164,7 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     let dir = data_dir(|_| ());
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
-    let machine = crate::machine::local(&Default::default()).unwrap();
+    let machine = machine::local(&Default::default()).unwrap();
     let check = |limit| super::read::read_remote(machine.as_ref(), &data, &wal, Some(limit));
     assert!(check(u64::MAX).await.unwrap()[0].contains("every page"));
     assert!(
@@ -193,7 +193,7 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
     });
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
-    let machine = crate::machine::local(&Default::default()).unwrap();
+    let machine = machine::local(&Default::default()).unwrap();
     let in_memory = super::read::read_remote(machine.as_ref(), &data, &wal, None).await;
     let dead = assessment(dir.path(), ProcessState::Exited, LOG);
     let on_disk = std::thread::spawn(|| evidence(dead)).join().unwrap();

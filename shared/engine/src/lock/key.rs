@@ -4,12 +4,11 @@
 
 use std::time::Duration;
 
-use cluster::etcd::wire::{
+use etcd_api::wire::{
     Compare, CompareUnion, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
-use cluster::etcd::{EtcdClient, EtcdError};
-
+use etcd_api::{EtcdClient, EtcdError};
 use node::view::LockHolder;
 
 pub const KEY: &str = "kubectl-etcd.io/replace/lock";

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::machine::HELPER_INPUT;
+use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::aside_dir::uncopyable;

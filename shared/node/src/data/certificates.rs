@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::etcd::certificate_facts;
+use etcd_api::certificate_facts;
 use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

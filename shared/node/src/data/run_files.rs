@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::machine::HELPER_INPUT;
 use diagnosis::model::{Refusal, RefusalId};
+use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::machine::HELPER_INPUT;
+use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome};
 
 use super::names;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
-use cluster::machine::Machine;
 use containers::docker::recreate::{
     connect_missing, create, ensure_restart_policy, restart_policy, restarts,
 };
@@ -14,6 +13,7 @@ use containers::docker::{EngineError, ListFilter};
 use containers::inspect::Source;
 use diagnosis::model::ProcessState;
 use jiff::Timestamp;
+use machine::Machine;
 use serde_json::Value;
 
 use super::containers::Containers;

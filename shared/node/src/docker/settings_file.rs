@@ -2,9 +2,9 @@
 
 //! etcd's settings in a `--config-file` of the container.
 
-use cluster::access::parse_config_file;
 use containers::docker::{Engine, EntryKind};
 use diagnosis::model::{EtcdConfig, RefusalId};
+use etcd_api::config::parse_config_file;
 use serde_json::{Value, json};
 
 use super::mounts;

@@ -2,8 +2,8 @@
 
 //! Settings with which a replacement could do something other than what its plan says.
 
-use cluster::systemd::{EtcdService, RancherServer, UnitError};
 use diagnosis::model::EtcdConfig;
+use machine::systemd::{EtcdService, RancherServer, UnitError};
 
 use super::drop_ins::{self, JOIN_DROP_IN};
 use super::service_type::{Program, Service};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::shell::{join, quote};
-use cluster::machine::{HELPER_INPUT, Machine};
-use cluster::systemd::Unit;
+use machine::systemd::Unit;
+use machine::{HELPER_INPUT, Machine};
 
 use super::drop_ins::NewFile;
 use crate::NodeError;

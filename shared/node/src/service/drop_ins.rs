@@ -3,7 +3,7 @@
 //! The files that a replacement adds to a unit. No I/O.
 
 use base::shell::{join, quote};
-use cluster::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
+use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
 
 use crate::command_line::{CommandLine, flag_of};
 use crate::{NewStart, settings_text};

@@ -2,9 +2,9 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use cluster::etcd::Endpoint;
 use diagnosis::model::{Distribution, ProcessKind};
 use diagnosis::rules::member_health;
+use etcd_api::Endpoint;
 
 use super::control::UnitControl;
 use super::service_type::ServiceManager;

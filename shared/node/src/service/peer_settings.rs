@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use cluster::systemd::{Mismatch, RancherServer, Unit};
 use diagnosis::model::RefusalId;
+use machine::systemd::{Mismatch, RancherServer, Unit};
 
 use super::service_type::ServiceManager;
 use crate::view::{NodeView, Obstacle};

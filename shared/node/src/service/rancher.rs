@@ -8,10 +8,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::etcd::Endpoint;
-use cluster::machine::Socket;
-use cluster::systemd::{RancherServer, Source};
 use diagnosis::model::{Distribution, RefusalId};
+use etcd_api::Endpoint;
+use machine::Socket;
+use machine::systemd::{RancherServer, Source};
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};

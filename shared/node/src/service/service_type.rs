@@ -3,8 +3,8 @@
 use std::cell::{Cell, OnceCell};
 
 use cluster::access::DiscoveredNodes;
-use cluster::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
 use diagnosis::model::{Distribution, EtcdConfig, Refusal, RefusalId, Version};
+use machine::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
 
 use super::control::UnitControl;
 use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};

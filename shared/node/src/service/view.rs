@@ -4,9 +4,9 @@
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
-use cluster::systemd::UnitError;
 use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
+use machine::systemd::UnitError;
 
 use super::rancher::permanent_config_note;
 use super::service_type::{Program, Service, ServiceManager};

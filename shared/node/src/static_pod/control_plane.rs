@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::Engine as _;
-use cluster::cri;
-use cluster::etcd::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
-use cluster::machine::{Machine, Socket};
+use etcd_api::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
+use machine::{Machine, Socket, cri};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 

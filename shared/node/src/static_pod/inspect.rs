@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::kubernetes::EtcdPod;
 use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
 use jiff::Timestamp;
+use kubernetes::EtcdPod;
 
 use super::manifest::Manifest;
 use super::manifest_edit::edit_manifest;

@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use base::retry::Retry;
 use cluster::access::kubernetes_selection;
-use cluster::etcd::Endpoint;
-use cluster::kubernetes::KubeTarget;
-use cluster::kubernetes::helper_pod::{patiently, remove_ended};
 use diagnosis::model::{
     AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
 };
 use diagnosis::rules::Commands;
+use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
+use kubernetes::KubeTarget;
+use kubernetes::helper_pod::{patiently, remove_ended};
 
 use super::machine_watch::MachinePod;
 use super::manifest::Manifest;
@@ -26,7 +27,6 @@ use super::pod_watch::MirrorPod;
 use crate::transport::pod::{self, PodRunner};
 use crate::transport::{Connections, MachineRunner};
 use crate::{MemberManager, NodeError, NodeKind, NodeRequest};
-use base::retry::Retry;
 
 /// The namespace of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::{PodLog, file_tail, pod_logs, running_servers};
-use cluster::cri;
-use cluster::kubernetes::EtcdPod;
-use cluster::machine::Machine;
 use containers::docker::ListFilter;
 use diagnosis::model::{ProcessState, RefusalId};
+use kubernetes::EtcdPod;
+use machine::{Machine, cri};
 
 use super::control_plane::{ControlPlane, labels};
 use super::manifest::Manifest;

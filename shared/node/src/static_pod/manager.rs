@@ -4,8 +4,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use cluster::machine::HELPER_INPUT;
+use base::stop_flag::StopFlag;
 use diagnosis::model::RefusalId;
+use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome};
 use serde_json::json;
 
@@ -22,7 +23,6 @@ use crate::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
     NodeError, NodeStep,
 };
-use base::stop_flag::StopFlag;
 
 /// A kubelet that cannot watch its directory polls it every 20 s, and the pod then has 30 s to exit.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);

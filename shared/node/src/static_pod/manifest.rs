@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 use diagnosis::model::EtcdConfig;
 use k8s_openapi::api::core::v1::{Container, Pod};
+use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 
 use crate::command_line::CommandLine;
 use crate::data::Places;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::kubernetes::pod_from_yaml;
 use diagnosis::model::RefusalId;
+use kubernetes::pod_from_yaml;
 use node_helper::{Kind, Outcome};
 
 use super::manifest::Manifest;

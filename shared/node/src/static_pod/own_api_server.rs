@@ -7,9 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cli::system::machine_name;
-use cluster::kubernetes::pod_from_yaml;
 use diagnosis::model::{EtcdConfig, NodeObservation, RefusalId};
 use kube::config::Kubeconfig;
+use kubernetes::pod_from_yaml;
 use url::Url;
 
 use crate::view::Obstacle;

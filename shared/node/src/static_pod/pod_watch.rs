@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use cluster::kubernetes::helper_pod::{patiently, remove_of_run};
-use cluster::kubernetes::pods::{Execution, log_with_previous};
-use cluster::kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 use diagnosis::model::NodeObservation;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
+use kubernetes::helper_pod::{patiently, remove_of_run};
+use kubernetes::pods::{Execution, log_with_previous};
+use kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 
 use super::own_api_server::{self, ApiServers};
 use crate::NodeError;

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use cluster::kubernetes::EtcdPod;
-use cluster::machine::HELPER_INPUT;
+use kubernetes::EtcdPod;
+use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::machine::Machine;
+use machine::Machine;
 
 /// A connection that was idle for longer is not used again. A firewall may have dropped it, and the
 /// helper would not see a file system that was mounted in the meantime.
@@ -66,7 +66,7 @@ mod tests {
             let (stream, mut agent) = tokio::io::duplex(64);
             agent.write_all(GREETING.as_bytes()).await.unwrap();
             let (stdout, stdin) = tokio::io::split(stream);
-            let machine = cluster::machine::over_agent(name.to_owned(), stdout, stdin);
+            let machine = machine::over_agent(name.to_owned(), stdout, stdin);
             connections.put(name, machine.await.unwrap());
             agents.push(agent);
         }

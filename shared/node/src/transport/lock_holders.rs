@@ -3,8 +3,8 @@
 //! Finds the helpers that hold the database lock on a node. A holder is either a pod or a plain process,
 //! and a resumed run finds both, whichever access method it uses.
 
-use cluster::kubernetes::helper_pod::PROGRAM;
-use cluster::machine::HELPER_NAME;
+use kubernetes::helper_pod::PROGRAM;
+use machine::HELPER_NAME;
 use node_helper::Outcome;
 
 use super::runner::{HelperRunner, check};

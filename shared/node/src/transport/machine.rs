@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::machine::{CommandOutput, Machine};
+use machine::{CommandOutput, Machine};
 use node_helper::Outcome;
 
 use super::lock_holders;
@@ -145,7 +145,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {
-        let machine = Arc::new(cluster::machine::LocalMachine::new(Default::default()));
+        let machine = Arc::new(machine::LocalMachine::new(Default::default()));
         let runner = MachineRunner {
             place: "here".to_owned(),
             machine,
@@ -173,7 +173,7 @@ mod tests {
 
         // Shorter content replaces longer content completely.
         let file = folder.path().join("f").display().to_string();
-        let words = ["write", &file, "--from", cluster::machine::HELPER_INPUT];
+        let words = ["write", &file, "--from", machine::HELPER_INPUT];
         for content in ["a longer text", "short"] {
             runner.run(&words, Some(content.as_bytes())).await.unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), content);

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
-use cluster::kubernetes::KubeTarget;
-use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use cluster::machine::CommandOutput;
 use diagnosis::model::Refusal;
 use jiff::Timestamp;
+use kubernetes::KubeTarget;
+use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use machine::CommandOutput;
 use node_helper::Outcome;
 
 use super::machine::{DEADLINE, REQUEST_AGENT};

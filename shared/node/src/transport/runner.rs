@@ -13,7 +13,7 @@ pub trait HelperRunner {
 
     /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
     /// line of output, including that of a failed command. The helper can read `content` at
-    /// [`HELPER_INPUT`](cluster::machine::HELPER_INPUT).
+    /// [`HELPER_INPUT`](machine::HELPER_INPUT).
     async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
 
     /// The helper's image, if it can differ from the member's.

@@ -7,10 +7,10 @@
 
 use base::error::ShownError;
 use cluster::access::api::etcdctl::PodAsker;
-use cluster::etcd::{Endpoint, EtcdClient, EtcdError};
 use diagnosis::model::{Alarm, MemberId};
 use engine::lock::key::KEY;
 use engine::{Context, Failure};
+use etcd_api::{Endpoint, EtcdClient, EtcdError};
 
 /// A way to one member.
 pub(super) struct Calls<'a> {

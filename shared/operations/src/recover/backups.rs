@@ -10,10 +10,10 @@ use base::error::ShownError;
 use base::human::{controls_terminal, counted, human_bytes};
 use base::shell::quote;
 use cli::system::free_bytes;
-use cluster::machine::Metadata;
 use diagnosis::model::{Refusal, RefusalId};
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
+use machine::Metadata;
 use node::Places;
 
 use super::Recovery;

@@ -2,16 +2,16 @@
 
 //! Checks that no part of the old cluster is running where the recovery cannot stop it.
 
-use cluster::etcd::Endpoint;
 use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, has_quorum};
 use diagnosis::view::ClusterView;
 use engine::Failure;
+use engine::refuse;
+use etcd_api::Endpoint;
 use futures_util::future::join_all;
 
 use super::Recovery;
 use super::member::Member;
-use engine::refuse;
 
 /// What the ports of a member show.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

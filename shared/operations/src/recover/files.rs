@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{Lock, make_private_folder, private_file};
-use cluster::machine::Metadata;
 use diagnosis::model::MemberId;
 use diagnosis::recovery::Database;
 use engine::Context;
@@ -18,6 +17,7 @@ use etcd_files::{
     sound_history,
 };
 use indicatif::ProgressBar;
+use machine::Metadata;
 use sha2::{Digest as _, Sha256};
 
 use super::workspace::Workspace;

@@ -3,8 +3,8 @@
 //! Runs the inspector, which checks files on their node. It runs from memory and changes nothing.
 
 use base::error::ShownError;
-use cluster::machine::HELPER_INPUT;
 use etcd_files::{DatabaseSummary, MemberSummary, WalHistory};
+use machine::HELPER_INPUT;
 use serde::de::DeserializeOwned;
 
 use super::files::Listing;

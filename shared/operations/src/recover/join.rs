@@ -7,13 +7,13 @@ use std::future::pending;
 use std::rc::Rc;
 
 use base::error::ShownError;
-use cluster::etcd::{Endpoint, EtcdClient};
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
 use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
 use engine::journal::{Event, Run, load_all};
 use engine::lock::key;
 use engine::run::execute;
 use engine::{Cluster, Failure};
+use etcd_api::{Endpoint, EtcdClient};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use node::MemberDefinition;

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::shell::quote;
-use cluster::etcd::EtcdClient;
 use diagnosis::model::ListedMember;
 use diagnosis::view::quorum_size;
 use engine::Failure;
 use engine::journal::{Event, Outcome, load_all};
+use etcd_api::EtcdClient;
 use node::NewStart;
 
 use super::Recovery;

@@ -5,13 +5,13 @@
 use std::rc::Rc;
 
 use base::error::ShownError;
-use cluster::etcd::Endpoint;
 use diagnosis::model::{
     ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     Refusal, RefusalId, Version,
 };
 use diagnosis::view::Target;
 use engine::target;
+use etcd_api::Endpoint;
 use node::view::{NodeView, RuntimeState};
 use node::{MemberManager, NodeRequest, Opened, Places};
 

@@ -6,16 +6,16 @@ use std::io;
 use std::path::Path;
 
 use base::error::ShownError;
-use cluster::machine::{CommandOutput, HELPER_INPUT};
 use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
 use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
 use engine::Failure;
+use engine::refuse;
+use machine::{CommandOutput, HELPER_INPUT};
 use node::{fatal_line, log_message};
 
 use super::member::Member;
 use super::record::Choices;
 use super::workspace::{Workspace, in_time};
-use engine::refuse;
 
 const DIRECTORIES: [&str; 7] = [
     "/usr/local/bin",

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
-use cluster::machine::{Machine, Socket};
 use diagnosis::model::ProbeErrorKind;
 use diagnosis::recovery::{BaseData, Database, Source};
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use etcd_files::{ChangeKind, DatabaseSummary};
+use machine::{Machine, Socket};
 use salvage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
 
 use super::Recovery;

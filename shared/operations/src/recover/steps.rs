@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use cluster::etcd::EtcdClient;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{BaseData, Database, Loss};
 use engine::journal::{Event, Journal, definition_in};
 use engine::{Failure, StepId, refuse};
+use etcd_api::EtcdClient;
 use futures_util::future::join_all;
 use node::view::RuntimeState;
 use node::{MemberDefinition, NewStart};

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use cli::system::private_file;
-use cluster::machine::{Machine, Metadata};
 use indicatif::ProgressBar;
 use jiff::Timestamp;
+use machine::{Machine, Metadata};
 use node::{Places, RECOVERY_DIRECTORY};
 use node_helper::Outcome;
 

@@ -3,12 +3,12 @@
 //! What the plan and the report say about a removal.
 
 use base::human::counted;
-use cluster::etcd::Endpoint;
 use diagnosis::blockers::Machine;
 use diagnosis::model::{ApiServer, EtcdConfig, Observation};
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
 use engine::{Context, Report, Summary};
+use etcd_api::Endpoint;
 use serde_json::json;
 
 use super::Removal;

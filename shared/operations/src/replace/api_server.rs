@@ -4,12 +4,11 @@
 
 use std::time::Duration;
 
-use cluster::access::kubernetes_selection;
-use cluster::kubernetes::{KubeTarget, is_ready};
-
 use base::retry::Retry;
 use base::stop_flag::StopFlag;
+use cluster::access::kubernetes_selection;
 use engine::Cluster;
+use kubernetes::{KubeTarget, is_ready};
 
 /// How long the API server may take to reconnect.
 const SECONDS: u32 = 20;

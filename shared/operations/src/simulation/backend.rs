@@ -12,10 +12,10 @@ use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, Access, Arrival, Settings};
-use cluster::etcd::Endpoint;
 use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
 use engine::journal::JOURNAL;
 use engine::{Backend, Environment, Options};
+use etcd_api::Endpoint;
 use node::{MemberManager, NodeRequest, Opened};
 use tokio::sync::Notify;
 

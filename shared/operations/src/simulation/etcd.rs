@@ -6,10 +6,10 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::etcd::{Endpoint, EtcdError, Stream, StreamFactory, wire};
 use diagnosis::model::{AlarmKind, ListedMember, MemberId};
 use diagnosis::recovery::REVISION_BUMP;
 use engine::lock::key::KEY;
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory, wire};
 use prost::Message;
 
 use super::world::{CLIENT_PORT, RESTORED_CLUSTER, SNAPSHOT};

@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::etcd::Stream;
-use cluster::machine::{CommandOutput, Machine, Metadata, Socket};
 use diagnosis::model::{MemberId, Version};
+use etcd_api::Stream;
+use machine::{CommandOutput, Machine, Metadata, Socket};
 use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
 use node::{
     DataAccess, Leftover, MemberData, MemberDefinition, MemberManager, NewStart, NodeError,

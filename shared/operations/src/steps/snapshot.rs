@@ -11,10 +11,10 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
 use cli::system::{free_bytes, make_private_folder, private_file};
-use cluster::etcd::EtcdClient;
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText, refuse};
+use etcd_api::EtcdClient;
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
 use tokio::sync::mpsc;
 

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
+use kubernetes::pods::{Execution, exec};
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
-
-use crate::access::container::certificate_paths;
-use crate::kubernetes::pods::{Execution, exec};
-use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
 
 /// Prints files with nothing but what every shell has built in: the images have no `cat`.
 const SCRIPT: &str = "for f; do while IFS= read -r l || [ -n \"$l\" ]; do printf '%s\\n' \"$l\"; \
@@ -26,14 +24,6 @@ pub enum Unread {
     Refused(KubeError),
 }
 
-/// Where a pod keeps what a client needs, best first.
-pub fn paths(pod: &EtcdPod) -> Vec<[String; 3]> {
-    certificate_paths(
-        |name| pod.environment.get(name).cloned(),
-        &pod.process.config,
-    )
-}
-
 /// Reads client certificates into memory through a shell of the pod's own image.
 ///
 /// # Errors
@@ -49,7 +39,7 @@ pub async fn read(
         container: &pod.container,
     };
     let mut has_shell = false;
-    for files in paths(pod) {
+    for files in pod.certificate_paths() {
         let mut words = vec!["sh", "-c", SCRIPT, "sh"];
         words.extend(files.iter().map(String::as_str));
         let output = exec(target, &at, &words, deadline)

@@ -5,16 +5,15 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
+use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use kubernetes::model::Discovered;
+use kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
+use machine::Machine;
 use net::{Pem, TlsMaterial};
 use tokio::time::timeout;
 
-use super::certificates;
 use crate::access::Settings;
 use crate::access::source::machine::manifest_folder;
-use crate::kubernetes::discovery::Discovered;
-use crate::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use crate::kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
-use crate::machine::Machine;
 
 /// A helper that nobody removes ends itself after this long.
 const LIFE_SECONDS: u64 = 900;
@@ -34,7 +33,7 @@ const K3S: [&str; 3] = [
 
 /// Client certificate files on a node that carries etcd, best first.
 fn files_on(etcd: &Discovered, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
-    let mut files = pod.map(certificates::paths).unwrap_or_default();
+    let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
     if etcd.distribution == Some(Distribution::K3s) {
         files.push(K3S.map(str::to_owned));
     }

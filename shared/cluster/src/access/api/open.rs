@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, Via};
+use etcd_api::StreamFactory;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use kubernetes::model::{Discovered, Runs};
+use kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
 use net::TlsMaterial;
 
 use super::certificates::{self, Unread};
 use super::etcdctl::PodAsker;
 use super::{PodStreams, helper, reach};
 use crate::access::Settings;
-use crate::access::client_certificate;
-use crate::etcd::StreamFactory;
-use crate::kubernetes::discovery::{Discovered, Runs};
-use crate::kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
+use crate::access::nodes::client_certificate;
 
 /// How the members are reached where only the Kubernetes API told of them.
 pub struct ApiWay {

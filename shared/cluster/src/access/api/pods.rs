@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
+use kubernetes::pods::{Execution, log_tail, log_with_previous, pod_events};
+use kubernetes::{EtcdPod, KubeTarget};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::access::found::Arrival;
-use crate::kubernetes::pods::{Execution, log_tail, log_with_previous, pod_events};
-use crate::kubernetes::{EtcdPod, KubeTarget};
+use crate::access::nodes::Arrival;
 
 /// Lines of a container's log that the diagnosis reads.
 const LOG_LINES: u32 = 600;

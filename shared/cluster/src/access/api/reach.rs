@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_api::{Dialer, Endpoint};
 use futures_util::future::select_ok;
 use net::{TlsError, TlsMaterial, client_config};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-use crate::etcd::{Dialer, Endpoint};
 
 /// A machine of the same network answers in milliseconds; one behind a firewall never does.
 const PATIENCE: Duration = Duration::from_millis(900);

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use diagnosis::model::{Distribution, KubernetesObservation};
-
-use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
-use crate::kubernetes::helper_pod::HelperPod;
-use crate::kubernetes::pods::port_forward;
-use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
+use kubernetes::helper_pod::HelperPod;
+use kubernetes::pods::port_forward;
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
 
 /// What the API server and a busy kubelet take to open a session.
 const OVERHEAD: Duration = Duration::from_secs(4);

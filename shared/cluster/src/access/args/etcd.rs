@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::group::push;
-use crate::access::parse_duration;
+use super::parse_duration;
 
 /// etcdctl's flags, by etcdctl's names. The environment (`ETCDCTL_*`) is read by
 /// [`crate::access::Settings`], because an explicit flag of any kind beats it.

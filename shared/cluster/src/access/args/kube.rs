@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::group::push;
-use crate::access::parse_duration;
+use super::parse_duration;
 
 /// kubectl's flags. `--user`, `--cluster` and `--insecure-skip-tls-verify` are etcd's here
 /// or could be taken for etcd's: Kubernetes' own carry a prefix, so that one switch never turns
@@ -42,7 +42,7 @@ pub struct KubeArgs {
     pub kube_insecure_skip_tls_verify: bool,
     /// Set when this context is one of many in the same run.
     #[arg(skip)]
-    pub fleet: Option<crate::kubernetes::Fleet>,
+    pub fleet: Option<kubernetes::Fleet>,
 }
 
 impl KubeArgs {

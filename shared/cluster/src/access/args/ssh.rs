@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::machine::ssh::Destination;
+use machine::ssh::Destination;
 
 /// One `--ssh [NODE=]DESTINATION`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ProcessObservation, Via};
+use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::{KnownNodes, LOGIN, Opener, Processes};
-use crate::access::found::{Access, Arrival};
-use crate::access::named::{NamedNode, uses_endpoints};
-use crate::access::nodes::{DiscoveredNode, names_in};
-use crate::access::settings::{Origin, Settings};
-use crate::access::source::endpoints;
-use crate::access::source::machine::{Installation, Search, find_installation, survey};
+use super::access::Access;
+use super::kube_api::KnownNodes;
+use super::opener::{LOGIN, Opener, Processes};
+use crate::access::nodes::{Arrival, DiscoveredNode, Installation, names_in};
+use crate::access::settings::named::{NamedNode, uses_endpoints};
+use crate::access::settings::{Origin, Settings, endpoints};
+use crate::access::source::machine::{Search, find_installation, survey};
 use crate::access::source::ssh::{SshDiscovery, client_tls};
-use crate::machine::{self, Machine};
 
 /// The etcd on this machine.
 pub(super) struct LocalEtcd {

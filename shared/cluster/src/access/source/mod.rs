@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per way of finding etcd.
+//! Finds etcd through Docker engines, on a machine, or on several machines over ssh.
 
 pub(super) mod docker;
-pub(super) mod endpoints;
-pub(super) mod kubernetes;
 pub(super) mod machine;
 pub(super) mod ssh;
-mod witness;

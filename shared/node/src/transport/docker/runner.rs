@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::machine::{self, Machine};
 use containers::docker::{Engine, EngineError};
+use machine::Machine;
 use node_helper::Outcome;
 use serde_json::{Value, json};
 

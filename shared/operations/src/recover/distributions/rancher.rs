@@ -7,11 +7,11 @@
 
 use base::shell::{join, quote};
 use cluster::access::DiscoveredNode;
-use cluster::etcd::Endpoint;
-use cluster::systemd::{RancherServer, Source, Unit};
 use diagnosis::model::Distribution;
 use diagnosis::recovery::Candidate;
 use diagnosis::view::Target;
+use etcd_api::Endpoint;
+use machine::systemd::{RancherServer, Source, Unit};
 use serde_json::json;
 
 pub(super) const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::etcd::Endpoint;
 use diagnosis::model::RefusalId;
 use diagnosis::view::Target;
+use etcd_api::Endpoint;
 use jiff::Timestamp;
+use node::view::OwnCertificate;
 use rustls::CertificateError::{
     BadSignature, UnknownIssuer, UnsupportedSignatureAlgorithmForPublicKeyContext,
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Refusal;
-use node::view::OwnCertificate;
-
 use crate::replace::state::ReplacementState;
 
 /// Checks the certificate files, which can be read even if the member is down.

@@ -2,10 +2,10 @@
 
 //! Whether the process on the node is the target's. Other etcd clusters can run on the same nodes.
 
-use cluster::etcd::Endpoint;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
+use etcd_api::Endpoint;
 
 use crate::replace::state::{ProcessState, ReplacementState};
 

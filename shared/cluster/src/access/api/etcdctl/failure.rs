@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use diagnosis::model::{ProbeError, ProbeErrorKind};
-
-use crate::etcd::EtcdError;
-use crate::kubernetes::pods::ExecOutput;
+use etcd_api::EtcdError;
+use kubernetes::pods::ExecOutput;
 
 /// Why etcdctl got no answer, from what it wrote: its log lines have the cause, its last line the
 /// outcome.

@@ -3,12 +3,12 @@
 //! etcd through the etcdctl of its own pods: for images without a shell, from which no certificate
 //! comes out. The words and the reading of its JSON are pure.
 
-mod asker;
+mod command;
 mod failure;
 mod json;
-mod words;
+mod runner;
 
-pub use asker::{EtcdctlAnswers, PodAsker};
+pub use command::Etcdctl;
 pub use failure::failure;
 pub use json::{parse_alarms, parse_hash_kv, parse_member_list, parse_read, parse_status};
-pub use words::Etcdctl;
+pub use runner::{EtcdctlAnswers, PodAsker};

@@ -3,16 +3,15 @@
 //! Where each distribution keeps etcd's configuration and client certificates.
 
 use diagnosis::model::{Distribution, EtcdConfig};
+use etcd_api::config::{certificate_paths, may_be_one_cluster, of_one_cluster};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use machine::systemd::{EtcdService, RancherServer, Unit};
+use machine::{Machine, systemd};
 
-use super::installation::Installation;
 use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
-use crate::access::container::certificate_paths;
-use crate::access::one_cluster::{may_be_one_cluster, of_one_cluster};
-use crate::machine::Machine;
-use crate::systemd::{self, EtcdService, RancherServer, Unit};
+use crate::access::nodes::Installation;
 
 /// How far to look. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,16 +7,16 @@ use std::time::Duration;
 use diagnosis::model::{
     Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
 };
+use etcd_api::config::may_be_one_cluster;
 use futures_util::future::join_all;
+use machine::Machine;
+use machine::systemd::{GUARD_DROP_IN, RancherServer, Unit};
 use serde_json::{Value, json};
 
-use super::installation::Installation;
 use super::logs::{file_tail, journal_tail, pod_logs};
 use super::process::{RunningServer, running_servers};
-use crate::access::container::{may_be_etcd, process_from_inspect};
-use crate::access::one_cluster::may_be_one_cluster;
-use crate::machine::Machine;
-use crate::systemd::{GUARD_DROP_IN, RancherServer, Unit};
+use crate::access::nodes::Installation;
+use crate::access::source::docker::container::{may_be_etcd, process_from_inspect};
 
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 

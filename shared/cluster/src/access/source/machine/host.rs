@@ -6,14 +6,14 @@ use diagnosis::model::{
     CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress, HostFacts,
     SigningFiles,
 };
+use etcd_api::certificate_facts;
 use futures_util::future::join_all;
+use kubernetes::pod_from_yaml;
+use machine::Machine;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::installation::Installation;
-use crate::etcd::certificate_facts;
-use crate::kubernetes::pod_from_yaml;
-use crate::machine::Machine;
+use crate::access::nodes::Installation;
 
 const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 

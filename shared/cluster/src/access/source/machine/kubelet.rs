@@ -4,10 +4,8 @@
 
 use diagnosis::model::{CgroupDriver, KubeletFacts, Version};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-
-use crate::cri;
-use crate::kubernetes::pod_from_yaml;
-use crate::machine::Machine;
+use kubernetes::pod_from_yaml;
+use machine::{Machine, cri};
 
 /// From this release on, the kubelet asks the runtime for its driver (`KubeletCgroupDriverFromCRI`).
 const ASKS_THE_RUNTIME: Version = Version::new(1, 31, 0);

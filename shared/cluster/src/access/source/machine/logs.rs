@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use diagnosis::model::LogTail;
 use jiff::Timestamp;
-
-use crate::machine::Machine;
+use machine::Machine;
 
 /// Enough for several runs of a crash loop.
 const TAIL_BYTES: u64 = 256 << 10;

@@ -2,9 +2,8 @@
 
 use diagnosis::model::{EtcdConfig, ManifestFile, ManifestFolder};
 use futures_util::future::join_all;
-
-use crate::kubernetes::{etcd_pod, pod_from_yaml};
-use crate::machine::Machine;
+use kubernetes::{etcd_pod, pod_from_yaml};
+use machine::Machine;
 
 /// etcd's configuration in a static pod manifest.
 pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {

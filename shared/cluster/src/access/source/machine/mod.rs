@@ -5,7 +5,6 @@
 mod distributions;
 mod evidence;
 mod host;
-mod installation;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
@@ -16,6 +15,5 @@ mod survey;
 mod tests;
 
 pub use distributions::{Search, find_installation};
-pub use installation::Installation;
 pub use process::{RunningServer, running_servers};
 pub use survey::{Survey, survey};

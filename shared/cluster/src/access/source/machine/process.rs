@@ -3,11 +3,11 @@
 use std::io;
 
 use diagnosis::model::EtcdConfig;
+use etcd_api::config::parse_config_file;
 use futures_util::future::join_all;
+use machine::Machine;
 
-use crate::access::config_file::parse_config_file;
-use crate::access::container::is_proxy;
-use crate::machine::Machine;
+use crate::access::source::docker::container::is_proxy;
 
 /// An etcd server process, in a container or not.
 pub struct RunningServer {

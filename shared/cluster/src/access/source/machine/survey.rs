@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{ManifestFolder, ProcessKind, ProcessObservation};
+use etcd_api::Endpoint;
+use etcd_api::config::{endpoints_of, may_be_one_cluster, of_one_cluster};
+use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::installation::Installation;
 use super::{evidence, host, kubelet, manifest_folder};
-use crate::access::found::Arrival;
-use crate::access::one_cluster::{may_be_one_cluster, of_one_cluster};
-use crate::access::source::docker::{self, Asking, EngineTarget, endpoints_of};
-use crate::etcd::Endpoint;
-use crate::machine::Machine;
+use crate::access::nodes::{Arrival, Installation};
+use crate::access::source::docker;
+use crate::access::source::docker::{Asking, EngineTarget};
 
 /// Everything that one machine shows of etcd.
 pub struct Survey {

@@ -5,12 +5,12 @@
 use std::fs;
 
 use diagnosis::model::{Distribution, ProcessKind, ProcessObservation, ProcessState};
+use machine::LocalMachine;
 use net::{Pem, TlsMaterial};
 use tempfile::TempDir;
 
 use super::process::unit;
 use super::{Search, evidence, find_installation, logs, manifest_folder, running_servers};
-use crate::machine::LocalMachine;
 
 const MANIFEST: (&str, &str) = (
     "/etc/kubernetes/manifests/etcd.yaml",

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use etcd_api::Endpoint;
+
+/// How etcdctl is called in one pod.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Etcdctl {
+    /// Its client certificate files in the container: CA, certificate, key.
+    pub files: Option<[String; 3]>,
+    /// The container's environment: etcdctl refuses a flag that a variable says, too.
+    pub environment: BTreeMap<String, String>,
+    /// Time allowed for a connection.
+    pub dial_timeout: Duration,
+    /// Time allowed for a call.
+    pub command_timeout: Duration,
+}
+
+impl Etcdctl {
+    /// The words of a command for one endpoint.
+    pub fn words(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
+        let mut words = vec!["etcdctl".to_owned()];
+        let mut flag = |name: &str, value: String| {
+            let variable = format!("ETCDCTL_{}", name.to_ascii_uppercase().replace('-', "_"));
+            if !self.environment.contains_key(&variable) {
+                words.push(format!("--{name}={value}"));
+            }
+        };
+        flag("endpoints", endpoint.to_owned());
+        if let Some([ca, cert, key]) = &self.files {
+            flag("cacert", ca.clone());
+            flag("cert", cert.clone());
+            flag("key", key.clone());
+        }
+        flag("dial-timeout", go_duration(self.dial_timeout));
+        flag("command-timeout", go_duration(self.command_timeout));
+        flag("write-out", "json".to_owned());
+        words.extend(command.iter().map(|word| (*word).to_owned()));
+        words
+    }
+}
+
+/// Whom the etcdctl of a pod asks whatever it is told: it refuses `--endpoints` where the variable is
+/// set. Another member's answer would be taken for a sign of life of this one. `own` is whether the
+/// endpoint is that of the pod itself, which its loopback leads to as well.
+pub fn asks_another<'a>(
+    environment: &'a BTreeMap<String, String>,
+    endpoint: &Endpoint,
+    own: bool,
+) -> Option<&'a str> {
+    let set = environment.get("ETCDCTL_ENDPOINTS")?;
+    let is_here = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
+    let leads_there = Endpoint::parse(set, endpoint.tls)
+        .is_ok_and(|at| at.authority() == endpoint.authority() || own && is_here(&at.host));
+    (set.contains(',') || !leads_there).then_some(set)
+}
+
+fn go_duration(duration: Duration) -> String {
+    format!("{}ms", duration.as_millis())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_that_leads_to_other_members_is_seen() {
+        let endpoint = Endpoint::parse("https://10.0.0.1:2379", true).unwrap();
+        let cases = [
+            (None, true, false),
+            (Some("https://10.0.0.1:2379"), true, false),
+            (Some("https://127.0.0.1:2379"), true, false),
+            (Some("https://127.0.0.1:2379"), false, true),
+            (Some("https://10.0.0.2:2379"), true, true),
+            (
+                Some("https://10.0.0.1:2379,https://10.0.0.2:2379"),
+                true,
+                true,
+            ),
+        ];
+        for (set, own, another) in cases {
+            let set = set.map(|set| ("ETCDCTL_ENDPOINTS".to_owned(), set.to_owned()));
+            let environment = set.into_iter().collect();
+            let got = asks_another(&environment, &endpoint, own).is_some();
+            assert_eq!(got, another, "{environment:?} {own}");
+        }
+    }
+
+    #[test]
+    fn a_flag_that_a_variable_says_is_left_out() {
+        let etcdctl = Etcdctl {
+            files: Some(["/ca", "/cert", "/key"].map(str::to_owned)),
+            environment: BTreeMap::from([("ETCDCTL_CACERT".to_owned(), "/x".to_owned())]),
+            dial_timeout: Duration::from_secs(2),
+            command_timeout: Duration::from_secs(5),
+        };
+        assert_eq!(
+            etcdctl
+                .words("https://a:2379", &["member", "list"])
+                .join(" "),
+            "etcdctl --endpoints=https://a:2379 --cert=/cert --key=/key --dial-timeout=2000ms \
+             --command-timeout=5000ms --write-out=json member list"
+        );
+    }
+}

@@ -1,0 +1,336 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use diagnosis::model::{
+    Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
+    Status,
+};
+use etcd_api::config::endpoints_of;
+use etcd_api::{Endpoint, alarms_of};
+use futures_util::future::join;
+use kubernetes::pods::{ExecOutput, Execution, exec};
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
+use tokio::sync::OnceCell;
+
+use super::command::asks_another;
+use super::{Etcdctl, failure, json};
+
+/// What the API server, the kubelet and the runtime take for an exec beside the program itself.
+const OVERHEAD: Duration = Duration::from_secs(8);
+
+/// Asks members by the etcdctl of their own pods; one whose pod does not run, by another's.
+#[derive(Clone)]
+pub struct PodAsker {
+    target: Arc<KubeTarget>,
+    pods: Vec<EtcdPod>,
+    dial_timeout: Duration,
+    command_timeout: Duration,
+    batch: Arc<Batch>,
+}
+
+/// How long a command for several members may take. etcdctl waits for each of them in turn.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// The output of commands that queried all running members at once, because an exec costs far more
+/// than a request. A member that is missing from the output is queried on its own.
+#[derive(Default)]
+struct Batch {
+    /// `endpoint status` and `endpoint health`.
+    overview: OnceCell<(String, String)>,
+    /// The revision, and `endpoint hashkv` at that revision.
+    hashes: OnceCell<(i64, String)>,
+    /// The endpoints that have used the overview. A second look needs new answers.
+    served: Mutex<HashSet<String>>,
+}
+
+/// What etcdctl reports about one endpoint.
+pub struct EtcdctlAnswers {
+    /// Status.
+    pub status: Probe<Status>,
+    /// A linearizable read.
+    pub linearizable_read: Probe<ReadProbe>,
+    /// A serializable read.
+    pub serializable_read: Probe<ReadProbe>,
+    /// The member list with its header.
+    pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
+    /// Alarms.
+    pub alarms: Probe<Vec<Alarm>>,
+}
+
+impl PodAsker {
+    /// By the pods that run.
+    pub fn new(
+        target: Arc<KubeTarget>,
+        pods: &[EtcdPod],
+        dial_timeout: Duration,
+        command_timeout: Duration,
+    ) -> Self {
+        Self {
+            target,
+            pods: pods.iter().filter(|pod| pod.runs()).cloned().collect(),
+            dial_timeout,
+            command_timeout,
+            batch: Arc::default(),
+        }
+    }
+
+    /// The same pods, without the answers that they have already given.
+    #[must_use]
+    pub fn afresh(&self) -> Self {
+        Self {
+            batch: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Runs a command that changes something at one endpoint, and waits up to `timeout` for it.
+    pub async fn call(
+        &self,
+        endpoint: &Endpoint,
+        command: &[&str],
+        timeout: Duration,
+    ) -> Result<(), ProbeError> {
+        let patient = Self {
+            command_timeout: timeout,
+            ..self.clone()
+        };
+        match patient.tell(endpoint, command, |_| Ok(())).await {
+            Probe::Failed { error } => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Everything of one endpoint. The commands run at once.
+    pub async fn ask(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
+        let list = self.tell(endpoint, &["member", "list"], json::parse_member_list);
+        let ((status, linearizable_read, alarms), member_list) =
+            tokio::join!(self.state(endpoint), list);
+        // One that answers the stricter read answers the other, too.
+        let serializable_read = match &linearizable_read {
+            Probe::Answered { value, took_ms } => Probe::Answered {
+                value: *value,
+                took_ms: *took_ms,
+            },
+            Probe::Failed { error }
+                if matches!(
+                    error.kind,
+                    ProbeErrorKind::Refused | ProbeErrorKind::NoRoute
+                ) =>
+            {
+                Probe::Failed {
+                    error: error.clone(),
+                }
+            }
+            _ => {
+                let command: &[&str] = &["get", "--consistency=s", "health"];
+                self.tell(endpoint, command, json::parse_read).await
+            }
+        };
+        EtcdctlAnswers {
+            status,
+            linearizable_read,
+            serializable_read,
+            member_list,
+            alarms,
+        }
+    }
+
+    /// The status, a linearizable read and the alarms of one endpoint.
+    async fn state(
+        &self,
+        endpoint: &Endpoint,
+    ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
+        let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(status) = self.healthy_status(&name).await
+            && let Some(alarms) = alarms_of(&status)
+        {
+            let (read, took) = (
+                ReadProbe {
+                    header: status.header,
+                },
+                began.elapsed(),
+            );
+            return (
+                Probe::answered(status, took),
+                Probe::answered(read, took),
+                Probe::answered(alarms, took),
+            );
+        }
+        tokio::join!(
+            self.tell(
+                endpoint,
+                &["endpoint", "status"],
+                |text| json::parse_status(text, &name)
+            ),
+            self.tell(endpoint, &["get", "health"], json::parse_read),
+            self.tell(endpoint, &["alarm", "list"], json::parse_alarms),
+        )
+    }
+
+    /// The status from the batch, if the member also passed `endpoint health`, a linearizable read.
+    async fn healthy_status(&self, name: &str) -> Option<Status> {
+        let endpoints = self.batch_endpoints();
+        let is_first = self.batch.served.lock().ok()?.insert(name.to_owned());
+        if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
+            return None;
+        }
+        let query = || {
+            join(
+                self.run_batch(&endpoints, &["endpoint", "status"]),
+                self.run_batch(&endpoints, &["endpoint", "health"]),
+            )
+        };
+        let (statuses, health) = self.batch.overview.get_or_init(query).await;
+        let usable = json::is_healthy(health, name) && json::lists(statuses, name);
+        json::parse_status(statuses, name).ok().filter(|_| usable)
+    }
+
+    /// The hash from the batch, which covers the members that were healthy in the overview.
+    async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
+        let (_, health) = self.batch.overview.get()?;
+        let mut endpoints = self.batch_endpoints();
+        endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
+        endpoints.iter().find(|endpoint| *endpoint == name)?;
+        let rev = format!("--rev={revision}");
+        let query = || async {
+            (
+                revision,
+                self.run_batch(&endpoints, &["endpoint", "hashkv", &rev])
+                    .await,
+            )
+        };
+        let (at, hashes) = self.batch.hashes.get_or_init(query).await;
+        let usable = *at == revision && json::lists(hashes, name);
+        json::parse_hash_kv(hashes, name, revision)
+            .ok()
+            .filter(|_| usable)
+    }
+
+    fn batch_endpoints(&self) -> Vec<String> {
+        let first = |pod: &EtcdPod| {
+            endpoints_of(&pod.process.config)
+                .first()
+                .map(Endpoint::to_string)
+        };
+        self.pods.iter().filter_map(first).collect()
+    }
+
+    /// The output of a command for several endpoints, which is empty if it could not be run.
+    async fn run_batch(&self, endpoints: &[String], command: &[&str]) -> String {
+        let mut pods = self.pods.iter();
+        let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
+            return String::new();
+        };
+        let etcdctl = Etcdctl {
+            files: pod.certificate_paths().into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout: BATCH_TIMEOUT,
+            command_timeout: BATCH_TIMEOUT,
+        };
+        let words = etcdctl.words(&endpoints.join(","), command);
+        // This pod's node may be the one that has failed.
+        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &words)).await {
+            Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
+            _ => String::new(),
+        }
+    }
+
+    /// HashKV of one endpoint at a revision.
+    pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
+        let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(hash) = self.batched_hash(&name, revision).await {
+            return Probe::answered(hash, began.elapsed());
+        }
+        let rev = format!("--rev={revision}");
+        self.tell(endpoint, &["endpoint", "hashkv", &rev], |text| {
+            json::parse_hash_kv(text, &name, revision)
+        })
+        .await
+    }
+
+    async fn tell<T>(
+        &self,
+        endpoint: &Endpoint,
+        command: &[&str],
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Probe<T> {
+        let name = endpoint.to_string();
+        let Some(pod) = self.pod_for(endpoint) else {
+            return Probe::failed(
+                ProbeErrorKind::Other,
+                format!("cannot query {name} with etcdctl, because no etcd pod is running"),
+            );
+        };
+        let own = pod.own_hosts().contains(&endpoint.host);
+        if let Some(other) = asks_another(&pod.environment, endpoint, own) {
+            return Probe::failed(
+                ProbeErrorKind::Other,
+                format!(
+                    "the etcdctl in pod {}/{} is configured for {other} (ETCDCTL_ENDPOINTS), so it cannot query only {name}",
+                    pod.namespace, pod.name
+                ),
+            );
+        }
+        let began = Instant::now();
+        let etcdctl = Etcdctl {
+            files: pod.certificate_paths().into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout: self.dial_timeout,
+            // etcdctl tries until its deadline, also where nothing listens. One whose own pod does
+            // not run hardly answers.
+            command_timeout: if own {
+                self.command_timeout
+            } else {
+                self.command_timeout.min(self.dial_timeout)
+            },
+        };
+        match self.run(pod, &etcdctl.words(&name, command)).await {
+            // A node that is off, say: nothing is known of the member there.
+            Err(error) if is_away(&error) => {
+                Probe::failed(ProbeErrorKind::NoRoute, error.to_string())
+            }
+            Err(error) => Probe::failed(ProbeErrorKind::Other, error.to_string()),
+            Ok(output) if output.success() => {
+                match parse(&String::from_utf8_lossy(&output.stdout)) {
+                    Ok(value) => Probe::answered(value, began.elapsed()),
+                    Err(why) => Probe::failed(ProbeErrorKind::Other, why),
+                }
+            }
+            Ok(output) => Probe::Failed {
+                error: failure(&name, &output),
+            },
+        }
+    }
+
+    async fn run(&self, pod: &EtcdPod, words: &[String]) -> Result<ExecOutput, KubeError> {
+        let at = Execution {
+            namespace: &pod.namespace,
+            pod: &pod.name,
+            container: &pod.container,
+        };
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let deadline = self.dial_timeout + self.command_timeout + OVERHEAD;
+        exec(&self.target, &at, &words, deadline).await
+    }
+
+    /// The pod at the endpoint's address, else any that runs.
+    fn pod_for(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
+        let own = self
+            .pods
+            .iter()
+            .find(|pod| pod.own_hosts().contains(&endpoint.host));
+        own.or_else(|| self.pods.first())
+    }
+}
+
+/// Whether the API server did not get through to the pod's kubelet.
+fn is_away(error: &KubeError) -> bool {
+    matches!(error, KubeError::TimedOut { .. })
+        || matches!(error, KubeError::Answered { message, .. }
+            if message.contains("error dialing backend"))
+}

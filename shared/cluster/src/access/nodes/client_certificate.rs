@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Chooses one client certificate for all members from those that the nodes hold.
+//!
+//! The certificate on a broken node may be what is broken. The healthy members would reject it, and
+//! the cluster would appear to have no quorum.
+
+use etcd_api::certificate_facts;
+use net::TlsMaterial;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+/// The index of the certificate that most members are likely to accept. A tie goes to the first.
+pub fn best(found: &[TlsMaterial]) -> Option<usize> {
+    let facts = |tls: &TlsMaterial| {
+        certificate_facts(&CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?).ok()
+    };
+    let issuer = |tls| facts(tls).map(|facts| facts.issuer);
+    (0..found.len()).rev().max_by_key(|&index| {
+        let tls = &found[index];
+        let same_issuer = found.iter().filter(|other| issuer(other) == issuer(tls));
+        (
+            facts(tls).map(|facts| facts.not_after > jiff::Timestamp::now()),
+            nodes_with_the_ca(found, tls),
+            tls.has_valid_certificate(),
+            // This decides only where no CA can verify the certificates.
+            same_issuer.count(),
+        )
+    })
+}
+
+/// Whether the remaining nodes need not be awaited. One valid certificate is not enough, because a
+/// node's CA may have been replaced together with it.
+pub fn is_confirmed(found: &[TlsMaterial]) -> bool {
+    best(found).is_some_and(|index| {
+        let tls = &found[index];
+        nodes_with_the_ca(found, tls) > 1 && tls.has_valid_certificate()
+    })
+}
+
+fn nodes_with_the_ca(found: &[TlsMaterial], tls: &TlsMaterial) -> usize {
+    let ca = tls.ca_fingerprint();
+    found
+        .iter()
+        .filter(|other| other.ca_fingerprint() == ca)
+        .count()
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use net::Pem;
+    use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
+
+    use super::*;
+
+    /// A valid certificate, an expired one, one from another CA, and one that comes with that CA.
+    pub fn examples() -> [TlsMaterial; 4] {
+        let key = || KeyPair::generate().unwrap();
+        // Both CAs have the same name, as those of two Kubernetes clusters do.
+        let [own, other] = [key(), key()]
+            .map(|key| CertifiedIssuer::self_signed(CertificateParams::default(), key).unwrap());
+        let pem = |text: String| {
+            Some(Pem {
+                origin: String::new(),
+                text: text.into_bytes(),
+            })
+        };
+        [
+            (&own, &own, 4000),
+            (&own, &own, 2000),
+            (&own, &other, 4000),
+            (&other, &other, 4000),
+        ]
+        .map(|(ca, issuer, year)| {
+            let mut params = CertificateParams::default();
+            params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            TlsMaterial {
+                ca: pem(ca.pem()),
+                cert: pem(params.signed_by(&key(), issuer).unwrap().pem()),
+                ..TlsMaterial::default()
+            }
+        })
+    }
+
+    #[test]
+    fn the_broken_node_is_never_chosen_in_any_order() {
+        let [valid, broken @ ..] = examples();
+        for broken in broken {
+            let mut found = [broken, valid.clone(), valid.clone()];
+            for _ in 0..found.len() {
+                assert_eq!(found[best(&found).unwrap()], valid);
+                found.rotate_left(1);
+            }
+        }
+    }
+
+    #[test]
+    fn an_invalid_certificate_is_used_if_there_is_no_other() {
+        let [_, expired, ..] = examples();
+        assert_eq!(best(&[expired]), Some(0));
+        assert_eq!(best(&[]), None);
+    }
+
+    #[test]
+    fn a_choice_is_confirmed_by_a_second_node_with_the_same_ca() {
+        let [valid, expired, foreign, other_ca] = &examples();
+        let confirms = |found: [&TlsMaterial; 2]| is_confirmed(&found.map(TlsMaterial::clone));
+        assert!(confirms([valid, valid]));
+        assert!(confirms([expired, valid]));
+        assert!(!confirms([expired, foreign]));
+        assert!(!confirms([other_ca, valid]));
+        assert!(!is_confirmed(std::slice::from_ref(valid)));
+    }
+}

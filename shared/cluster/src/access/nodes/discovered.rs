@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
+use machine::{Machine, Socket};
+
+use super::Installation;
+
+/// A node that [`open`](super::open) tried to reach with `--ssh` or `--via local`.
+#[derive(Clone)]
+pub struct DiscoveredNode {
+    /// The connection, or why there is none. An unreachable node may still run etcd.
+    pub machine: Result<Arc<dyn Machine>, ShownError>,
+    pub installation: Option<Installation>,
+    /// Its node name, member name and addresses, as far as they are known.
+    pub(crate) names: Vec<String>,
+    /// Whether only etcd's member list led to it, which it stops doing once its member is removed.
+    pub is_from_member_list: bool,
+}
+
+impl DiscoveredNode {
+    /// Whether this is its node name, its member's name or one of its addresses.
+    pub fn is_called(&self, name: &str) -> bool {
+        self.names.iter().any(|own| own == name)
+    }
+
+    fn connection(&self) -> Option<Arc<dyn Machine>> {
+        let machine = self.machine.clone().ok();
+        machine.filter(|machine| machine.check_connection().is_ok())
+    }
+}
+
+/// The nodes of the latest [`open`](super::open). Clones share them, so that a command logs in
+/// to each node once however often it looks at the cluster.
+#[derive(Clone, Default)]
+pub struct DiscoveredNodes {
+    nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
+    /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
+    failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
+}
+
+impl DiscoveredNodes {
+    /// All nodes, the unreachable ones included.
+    pub fn all(&self) -> Vec<DiscoveredNode> {
+        self.nodes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// The machine with this [`Machine::name`], which is also the `seen_on` of its processes.
+    pub fn machine(&self, name: &str) -> Option<Arc<dyn Machine>> {
+        let mut machines = self.all().into_iter().filter_map(|node| node.machine.ok());
+        machines.find(|machine| machine.name() == name)
+    }
+
+    /// Fails if every connection has been lost, after which a member's silence means nothing.
+    pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
+        let nodes = self.all();
+        if nodes.is_empty() || nodes.iter().any(|node| node.connection().is_some()) {
+            return Ok(());
+        }
+        Err(ShownError::unknown(
+            "the ssh connections were lost, so the state of the members is unknown",
+        )
+        .hinted("check your network connection to the nodes"))
+    }
+
+    pub(crate) fn set(&self, nodes: Vec<DiscoveredNode>) {
+        *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
+    }
+
+    pub(crate) fn note_failure(&self, endpoint: Endpoint, error: EtcdError) {
+        self.failures().push((endpoint, error));
+    }
+
+    pub(crate) fn forget_failures(&self) {
+        self.failures().clear();
+    }
+
+    fn failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for DiscoveredNodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list()
+            .entries(self.all().iter().map(|node| &node.names))
+            .finish()
+    }
+}
+
+/// Connects to a member from its own node or, if that is unreachable, from another.
+#[async_trait]
+impl StreamFactory for DiscoveredNodes {
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        if let Some((_, error)) = self
+            .failures()
+            .iter()
+            .find(|(failed, _)| failed == endpoint)
+        {
+            return Err(error.clone());
+        }
+        let mut nodes = self.all();
+        nodes.sort_by_key(|node| !node.is_called(&endpoint.host));
+        let stream = match nodes.iter().find_map(DiscoveredNode::connection) {
+            Some(machine) => {
+                machine
+                    .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+                    .await
+            }
+            None => Err(std::io::Error::other("all ssh connections were lost")),
+        };
+        stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
+    }
+
+    fn overhead(&self) -> Duration {
+        Duration::from_millis(500)
+    }
+}
+
+/// The member name and the hosts that an etcd with this configuration advertises to its peers.
+pub(crate) fn names_in(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
+    let Some(peer_urls) = config.get("initial-advertise-peer-urls") else {
+        return config.get("name").map(str::to_owned).into_iter().collect();
+    };
+    let client_urls = config.get("advertise-client-urls").unwrap_or_default();
+    let urls = peer_urls.split(',').chain(client_urls.split(','));
+    let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+    hosts.chain(config.get("name").map(str::to_owned)).collect()
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::ShownError;
+use diagnosis::model::{Distribution, EtcdConfig};
+use etcd_api::Endpoint;
+use etcd_api::config::endpoints_of;
+use machine::Machine;
+use net::{Pem, TlsError, TlsMaterial};
+
+/// How etcd is set up on one machine.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Installation {
+    /// `None` if the operator set etcd up without one.
+    pub distribution: Option<Distribution>,
+    /// The file that it was recognized by.
+    pub file: String,
+    /// The systemd unit that runs etcd, or the program that manages it.
+    pub unit: Option<String>,
+    /// The files from which that unit takes etcd's settings.
+    pub(crate) unit_files: Vec<String>,
+    pub config: EtcdConfig,
+    /// The paths of the CA, certificate and key for a client, if it uses TLS.
+    pub(crate) certificates: Option<[String; 3]>,
+}
+
+impl Installation {
+    /// Reads the client certificates that `given` lacks, so that users who bring their own need no
+    /// access to the node's. They are kept in memory only.
+    pub(crate) async fn tls(
+        &self,
+        machine: &dyn Machine,
+        given: &TlsMaterial,
+    ) -> Result<TlsMaterial, ShownError> {
+        let mut tls = given.clone();
+        let Some([ca, cert, key]) = &self.certificates else {
+            return Ok(tls);
+        };
+        let (ca, cert, key) = tokio::join!(
+            read_pem(machine, "CA", ca),
+            read_pem(machine, "certificate", cert),
+            read_pem(machine, "key", key),
+        );
+        if tls.ca.is_none() {
+            tls.ca = Some(ca?);
+        }
+        if tls.cert.is_none() && tls.key.is_none() {
+            (tls.cert, tls.key) = (Some(cert?), Some(key?));
+        }
+        Ok(tls)
+    }
+
+    /// The kubelet's directory, if the manifest is in it.
+    pub(crate) fn manifest_directory(&self) -> Option<&str> {
+        let (directory, _) = self.file.rsplit_once('/')?;
+        directory.ends_with("/manifests").then_some(directory)
+    }
+
+    /// The client endpoints in its configuration, or else the machine's loopback address.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        let found = endpoints_of(&self.config);
+        if !found.is_empty() {
+            return found;
+        }
+        let mut urls = self
+            .config
+            .get("listen-client-urls")
+            .unwrap_or_default()
+            .split(',');
+        let listener = urls.find_map(|url| Endpoint::parse(url, false).ok());
+        let default = (self.certificates.is_some(), 2379);
+        let (tls, port) = listener.map_or(default, |listener| (listener.tls, listener.port));
+        let host = "127.0.0.1".to_owned();
+        vec![Endpoint { tls, host, port }]
+    }
+}
+
+async fn read_pem(machine: &dyn Machine, role: &'static str, path: &str) -> Result<Pem, TlsError> {
+    let origin = format!(
+        "{}{path}",
+        if machine.is_local() {
+            ""
+        } else {
+            machine.name()
+        }
+    );
+    match machine.read_text(path).await {
+        Ok(text) => Ok(Pem {
+            origin,
+            text: text.into_bytes(),
+        }),
+        Err(error) => Err(TlsError::Unreadable {
+            role,
+            path: origin,
+            why: error.to_string(),
+        }),
+    }
+}

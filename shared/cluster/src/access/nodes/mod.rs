@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What the discovery learns about the nodes, whichever access method it uses.
+
+mod arrival;
+pub mod client_certificate;
+mod discovered;
+mod installation;
+pub mod silent_hosts;
+
+pub use arrival::Arrival;
+pub(super) use discovered::names_in;
+pub use discovered::{DiscoveredNode, DiscoveredNodes};
+pub use installation::Installation;

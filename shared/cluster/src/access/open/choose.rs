@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::ShownError;
+use diagnosis::model::Via;
+
+use crate::access::Origin;
+
+/// What decides the way into etcd.
+#[derive(Clone, Copy, Debug)]
+pub struct Circumstances {
+    /// `--via`.
+    pub forced: Option<Via>,
+    /// Where endpoints came from.
+    pub endpoints: Origin,
+    /// Where Docker engines came from.
+    pub docker: Origin,
+    /// Where ssh destinations came from.
+    pub ssh: Origin,
+    /// Whether a kubectl flag was given.
+    pub kube_flags: bool,
+    /// Whether there is a kubeconfig with a current context, or a pod's account.
+    pub kubeconfig: bool,
+    /// Whether this machine has files of an etcd.
+    pub local_files: bool,
+}
+
+/// The first way that applies: ssh, endpoints, Docker, this machine, the Kubernetes API.
+/// An explicit flag of any kind comes before the environment and the files of another.
+pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
+    if let Some(via) = given.forced {
+        return Ok(via);
+    }
+    let order = [
+        (given.ssh == Origin::Flag, Via::Ssh),
+        (given.endpoints == Origin::Flag, Via::Endpoints),
+        (given.docker == Origin::Flag, Via::Docker),
+        (given.endpoints == Origin::Environment, Via::Endpoints),
+        (given.ssh == Origin::ContextFile, Via::Ssh),
+        (given.endpoints == Origin::ContextFile, Via::Endpoints),
+        (given.docker == Origin::ContextFile, Via::Docker),
+        (given.kube_flags, Via::Api),
+        (given.local_files, Via::Local),
+        (given.kubeconfig, Via::Api),
+    ];
+    order
+        .iter()
+        .find(|(applies, _)| *applies)
+        .map(|(_, via)| *via)
+        .ok_or_else(|| {
+            ShownError::usage("cannot find an etcd cluster")
+            .caused_by("there are no access flags, no ETCDCTL_ENDPOINTS, no kubeconfig with a \
+                        current context, and no etcd files on this machine")
+            .hinted(
+                "use `--kubeconfig FILE`, `--ssh USER@HOST`, `--endpoints URL,…` with `--cacert --cert --key`, \
+                     `--docker-host URL`, or `--via local` on a node",
+            )
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_way_that_applies_is_taken() {
+        use Origin::{ContextFile, Environment, Flag, Unset};
+        let cases = [
+            (Flag, Flag, true, true, Some(Via::Endpoints)),
+            (Environment, Flag, false, true, Some(Via::Docker)),
+            (Environment, Unset, false, true, Some(Via::Endpoints)),
+            (Unset, ContextFile, true, true, Some(Via::Docker)),
+            (Unset, Unset, true, true, Some(Via::Api)),
+            (Unset, Unset, false, true, Some(Via::Local)),
+            (Unset, Unset, false, false, None),
+        ];
+        for (endpoints, docker, kube_flags, local_files, want) in cases {
+            let given = Circumstances {
+                forced: None,
+                ssh: Unset,
+                endpoints,
+                docker,
+                kube_flags,
+                kubeconfig: kube_flags,
+                local_files,
+            };
+            assert_eq!(choose(&given).ok(), want, "{given:?}");
+        }
+    }
+}

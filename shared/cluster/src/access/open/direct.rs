@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The access methods that connect directly to etcd: `--endpoints` and `--docker-host`.
+
+use base::error::ShownError;
+use diagnosis::model::Via;
+use tokio::sync::mpsc;
+
+use super::Access;
+use super::kube_api::KnownNodes;
+use super::opener::Opener;
+use crate::access::nodes::Arrival;
+use crate::access::settings::{Origin, endpoints, overridden};
+use crate::access::source::docker;
+
+impl Opener {
+    /// The endpoints as given.
+    pub(super) fn endpoints(mut self) -> Result<Access, ShownError> {
+        let seeds = endpoints::seeds(&self.settings)?;
+        if seeds.is_empty() {
+            return Err(
+                ShownError::usage("`--via endpoints` needs endpoints").hinted(
+                    "add `--endpoints https://HOST:2379,…`. ETCDCTL_ENDPOINTS is ignored if you pass \
+                     Kubernetes, ssh or Docker flags",
+                ),
+            );
+        }
+        let source = match (self.settings.endpoints_origin, &self.context) {
+            (Origin::Environment, _) => "the environment (ETCDCTL_ENDPOINTS)".to_owned(),
+            // Contexts of the same name in other kubeconfigs have the same file.
+            (Origin::ContextFile, Some(context)) => {
+                format!("the settings file of the context {}", context.name)
+            }
+            _ => "the --endpoints flag".to_owned(),
+        };
+        let tls = self.tls.clone();
+        self.named.endpoints.clone_from(&seeds);
+        let (looks, _) = mpsc::unbounded_channel();
+        // Engines that were named beside the endpoints add what they say of the containers.
+        let processes = self.engines(&looks, &[], &seeds)?;
+        let kubernetes = self.beside();
+        self.finish(
+            Via::Endpoints,
+            source,
+            seeds,
+            tls,
+            processes,
+            kubernetes,
+            None,
+        )
+    }
+
+    /// The etcd containers of Docker engines.
+    pub(super) async fn docker(mut self) -> Result<Access, ShownError> {
+        if self.settings.docker_hosts.is_empty() && self.settings.docker_context.is_none() {
+            return Err(ShownError::usage("`--via docker` needs an engine")
+                .hinted("specify one with `--docker-host URL` or `--docker-context NAME`"));
+        }
+        let patterns = self.settings.names_nodes_engines();
+        let KnownNodes {
+            nodes,
+            kubernetes,
+            cached,
+        } = self.known_nodes(patterns).await?;
+        let (looks, mut first_looks) = mpsc::unbounded_channel();
+        let mut processes = self
+            .engines(&looks, &nodes, &[])?
+            .unwrap_or_else(|| mpsc::unbounded_channel().1);
+        drop(looks);
+        let (seeds, tls) = docker::first(&mut first_looks, self.settings.dial_timeout).await;
+        if seeds.is_empty() && cached.is_none() {
+            // Nothing came: say why, engine by engine.
+            let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
+            if patterns && nodes.is_empty() {
+                error = error.caused_by("Kubernetes lists no etcd node");
+            }
+            while let Some(arrival) = processes.recv().await {
+                if let Arrival::Missing { place, error: why } = arrival {
+                    let text = why.message();
+                    let text = if text.contains(&place) {
+                        text.to_owned()
+                    } else {
+                        format!("{place}: {text}")
+                    };
+                    error = error.caused_by(text);
+                }
+            }
+            let named = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());
+            let engine = match (&self.settings.docker_context, named) {
+                (Some(context), _) => format!("--context {context}"),
+                (None, Some(host)) => format!("-H {}", host.url),
+                (None, None) => "-H URL".to_owned(),
+            };
+            return Err(error.hinted(format!(
+                "check the engine with `docker {engine} ps -a`, or connect to etcd with \
+                 `--endpoints`"
+            )));
+        }
+        let tls = overridden(tls.unwrap_or_default(), &self.tls);
+        let hosts: Vec<String> = self
+            .settings
+            .docker_hosts
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let source = match (&self.settings.docker_context, hosts.is_empty()) {
+            (Some(context), _) => format!("the Docker context {context}"),
+            (None, _) => format!("the Docker engines {}", hosts.join(", ")),
+        };
+        self.finish(
+            Via::Docker,
+            source,
+            seeds,
+            tls,
+            Some(processes),
+            kubernetes,
+            cached,
+        )
+    }
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the members and their nodes through the Kubernetes API, or in the cache if it is down.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use base::human::human_time;
+use kubernetes::{KubeError, KubernetesFound};
+use net::TlsMaterial;
+
+use super::kube_task::{DiscoveredNodes, Kubernetes, missing, ready};
+use super::machines::LocalEtcd;
+use super::opener::Opener;
+use super::{Access, Topology};
+use crate::access::api::{self, ApiWay};
+use crate::access::nodes::Arrival;
+
+/// Who tells the nodes.
+enum Nodes {
+    /// Kubernetes.
+    Discovered(Box<DiscoveredNodes>),
+    /// An earlier run, with what Kubernetes may still say.
+    Earlier(Topology, Option<Kubernetes>),
+}
+
+/// The nodes that a pattern in `--ssh` or `--docker-host` stands for.
+#[derive(Default)]
+pub(super) struct KnownNodes {
+    /// Names and addresses.
+    pub nodes: Vec<(String, String)>,
+    pub kubernetes: Option<Kubernetes>,
+    pub cached: Option<Topology>,
+}
+
+impl Opener {
+    /// What the Kubernetes API tells, by the best way from here.
+    pub(super) async fn api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
+        // Without a certificate what an earlier run saw opens no door: the pods have one, so that a slow API
+        // server, one that has just got its etcd back, is worth waiting for.
+        let has_certificate = local.is_some() || self.settings.cert.is_some();
+        let patience = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
+        let nodes = self.nodes(patience).await?;
+        let tls = local.and_then(|local| local.tls.ok());
+        let tls = tls.unwrap_or_else(|| self.tls.clone());
+        let (topology, late) = match nodes {
+            Nodes::Discovered(told) => return self.api_found(*told, tls).await,
+            Nodes::Earlier(topology, late) => (topology, late),
+        };
+        let way = ApiWay::straight(tls, &self.settings);
+        self.notes.extend(way.notes);
+        let source = "the member list cached by an earlier run".to_owned();
+        let seeds = topology.endpoints();
+        self.finish(way.via, source, seeds, way.tls, None, late, Some(topology))
+    }
+
+    async fn api_found(
+        mut self,
+        (target, found): DiscoveredNodes,
+        tls: TlsMaterial,
+    ) -> Result<Access, ShownError> {
+        let seeds = found.etcd.endpoints.clone();
+        if seeds.is_empty() {
+            let why = found.observation.notes.join("; ");
+            return Err(ShownError::unknown(format!(
+                "no etcd was found through the Kubernetes API at {}",
+                found.observation.server
+            ))
+            .caused_by(why)
+            .hinted("specify the members with `--endpoints` if you can reach them"));
+        }
+        let processes = api::pods::spawn(&target, &found.etcd.pods, self.settings.command_timeout);
+        let way = api::open(&self.settings, &target, &found, tls).await?;
+        self.notes.extend(way.notes);
+        let source = format!(
+            "{}, found through the Kubernetes API at {}",
+            found.etcd.what, found.observation.server
+        );
+        let kubernetes = Some(ready(Arrival::Found(found.observation)));
+        let mut access = self.finish(
+            way.via,
+            source,
+            seeds,
+            way.tls,
+            Some(processes),
+            kubernetes,
+            None,
+        )?;
+        access.streams = way.streams;
+        access.etcdctl = way.etcdctl;
+        access.manifest_folders = way.manifest_folders;
+        Ok(access)
+    }
+
+    pub(super) async fn known_nodes(
+        &mut self,
+        has_pattern: bool,
+    ) -> Result<KnownNodes, ShownError> {
+        if !has_pattern {
+            return Ok(KnownNodes {
+                kubernetes: self.beside(),
+                ..KnownNodes::default()
+            });
+        }
+        Ok(match self.nodes(self.settings.dial_timeout).await? {
+            Nodes::Discovered(told) => KnownNodes {
+                nodes: node_addresses(&told.1),
+                kubernetes: Some(ready(Arrival::Found(told.1.observation))),
+                cached: None,
+            },
+            Nodes::Earlier(topology, kubernetes) => KnownNodes {
+                nodes: topology.node_addresses(),
+                kubernetes,
+                cached: Some(topology),
+            },
+        })
+    }
+
+    /// What Kubernetes says; where it does not answer (within `patience`, if there is a choice), what an
+    /// earlier run saw of the same context, and what Kubernetes may still say; else its error.
+    async fn nodes(&mut self, patience: Duration) -> Result<Nodes, ShownError> {
+        let no_certificate_yet = TlsMaterial::default();
+        let cached = self.cached(&self.keys(&[], &no_certificate_yet));
+        let Some(mut task) = self.kube.take() else {
+            return match cached {
+                Some(topology) => Ok(Nodes::Earlier(topology, None)),
+                None => Err(ShownError::usage(
+                    "{address} and {node} need a kubeconfig to list the nodes",
+                )
+                .hinted("add `--kubeconfig FILE`, or use the address of a node")),
+            };
+        };
+        let Some(topology) = cached else {
+            // Nothing else tells the nodes: a slow server is waited for.
+            let told = task.told().await.map_err(without_nodes)?;
+            return Ok(Nodes::Discovered(Box::new(told)));
+        };
+        let told = match self.settings.kube.request_timeout {
+            Some(_) => Some(task.told().await),
+            None => task.within(patience).await,
+        };
+        let (why, late) = match told {
+            Some(Ok(told)) => return Ok(Nodes::Discovered(Box::new(told))),
+            Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
+            Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
+            None => (
+                format!(
+                    "the API server at {} did not list the nodes within {} s",
+                    task.server,
+                    patience.as_secs_f64()
+                ),
+                task.forward(self.settings.command_timeout),
+            ),
+        };
+        self.notes.push(format!(
+            "{why}; using the members that an earlier run cached at {}",
+            human_time(topology.saved_at)
+        ));
+        Ok(Nodes::Earlier(topology, Some(late)))
+    }
+
+    /// What Kubernetes says beside the way taken: it comes when it comes, but the report waits for it
+    /// no longer than for a member.
+    pub(super) fn beside(&mut self) -> Option<Kubernetes> {
+        let task = self.kube.take()?;
+        Some(task.forward(self.settings.command_timeout))
+    }
+}
+
+/// Name and first address of the nodes that carry etcd.
+fn node_addresses(found: &KubernetesFound) -> Vec<(String, String)> {
+    let nodes = found.observation.nodes.iter();
+    nodes
+        .filter_map(|node| Some((node.name.clone(), node.addresses.first()?.clone())))
+        .collect()
+}
+
+/// Why nothing tells the nodes, and what can be done without them.
+fn without_nodes(error: KubeError) -> ShownError {
+    let is_down =
+        (error.is_passing() && !error.says_no()) || matches!(error, KubeError::TimedOut { .. });
+    let why = if matches!(error, KubeError::NoEtcd { .. }) {
+        "either this API server's etcd member is down or the cluster has lost quorum. "
+    } else if error.to_string().contains("certificate expired") {
+        "with `--ssh`, this check prints the commands that renew expired certificates. "
+    } else if is_down {
+        "an API server fails when its etcd member does. "
+    } else {
+        ""
+    };
+    ShownError::from(error).hinted(format!(
+        "{why}To reach etcd without it:\n\
+         - add `--ssh USER@ADDRESS` for any one etcd node\n\
+         - point the kubeconfig at another API server\n\
+         - use `--endpoints` with etcd's certificates, or `--via local` on a control-plane node"
+    ))
+}

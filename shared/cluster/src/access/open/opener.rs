@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state and the steps that all access methods share.
+
+use std::sync::Arc;
+
+use base::error::ShownError;
+use diagnosis::model::{AccessReport, ProcessObservation, Via};
+use etcd_api::{Endpoint, StreamFactory};
+use kubernetes::CurrentContext;
+use net::TlsMaterial;
+use tokio::sync::mpsc;
+
+use super::kube_task::{KubeTask, Kubernetes};
+use super::{Access, CacheKeys, Earlier, Topology, TopologyCache};
+use crate::access::settings::disposable::Loopback;
+use crate::access::source::docker::{self, FirstLook};
+use crate::access::{Arrival, Named, Settings, SilentHosts};
+
+/// How much longer than a member an engine may take to be connected to: a login by ssh and a program
+/// to be started there, on a node that may be busy.
+pub(super) const LOGIN: u32 = 3;
+
+pub(super) struct Opener {
+    pub settings: Arc<Settings>,
+    /// The certificates that the user gave.
+    pub tls: TlsMaterial,
+    /// The way taken.
+    pub via: Via,
+    pub context: Option<CurrentContext>,
+    pub kube: Option<KubeTask>,
+    pub notes: Vec<String>,
+    pub named: Named,
+    /// Tells the engines' side which nodes are not worth waiting for.
+    pub silent: SilentHosts,
+}
+
+pub(super) type Processes = mpsc::UnboundedReceiver<Arrival<ProcessObservation>>;
+
+impl Opener {
+    pub(super) fn cached(&self, keys: &CacheKeys) -> Option<Topology> {
+        if self.settings.disposable.is_some() {
+            return None;
+        }
+        TopologyCache::in_home()?.find(keys)
+    }
+
+    pub(super) fn keys(&self, asked: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
+        let context = self.context.as_ref();
+        let context = context.filter(|_| self.settings.led_by_context(self.via));
+        CacheKeys::of(context, asked, tls)
+    }
+
+    /// Starts asking the engines that were named, if any, for the cluster at these endpoints.
+    pub(super) fn engines(
+        &mut self,
+        looks: &mpsc::UnboundedSender<FirstLook>,
+        nodes: &[(String, String)],
+        asked: &[Endpoint],
+    ) -> Result<Option<Processes>, ShownError> {
+        let settings = &self.settings;
+        let context = settings.docker_context.as_deref();
+        let (connecting, call) = (settings.dial_timeout * LOGIN, settings.command_timeout);
+        let targets = docker::targets(&settings.docker_hosts, context, nodes, connecting, call)?;
+        if targets.is_empty() {
+            return Ok(None);
+        }
+        let named = targets.iter().filter_map(docker::EngineTarget::named);
+        self.named.nodes.extend(named);
+        let (sender, receiver) = mpsc::unbounded_channel();
+        docker::spawn(targets, &self.asking(asked), looks, &sender);
+        Ok(Some(receiver))
+    }
+
+    pub(super) fn asking(&self, asked: &[Endpoint]) -> docker::Asking {
+        let settings = &self.settings;
+        docker::Asking {
+            read_certificates: settings.cert.is_none(),
+            dial_timeout: settings.dial_timeout,
+            label: settings.disposable.as_ref().map(|own| own.label.clone()),
+            ports: asked.iter().map(|endpoint| endpoint.port).collect(),
+            with_neighbours: settings.with_neighbours,
+            silent: self.silent.clone(),
+        }
+    }
+
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "the parts of one result, put together once"
+    )]
+    pub(super) fn finish(
+        self,
+        via: Via,
+        source: String,
+        seeds: Vec<Endpoint>,
+        tls: TlsMaterial,
+        processes: Option<Processes>,
+        kubernetes: Option<Kubernetes>,
+        cached: Option<Topology>,
+    ) -> Result<Access, ShownError> {
+        let cache_keys = self.keys(&seeds, &tls);
+        let cached = cached.or_else(|| self.cached(&cache_keys));
+        let used_cache = cached
+            .as_ref()
+            .filter(|_| seeds.is_empty())
+            .map(|t| t.saved_at);
+        let seeds = match &cached {
+            Some(topology) if seeds.is_empty() => topology.endpoints(),
+            _ => seeds,
+        };
+        let expected = Earlier {
+            revision: cached.as_ref().map_or(0, |topology| topology.revision),
+            members: cached.map(|topology| topology.members).unwrap_or_default(),
+            named: self.named,
+        };
+        let processes = processes.unwrap_or_else(|| mpsc::unbounded_channel().1);
+        Ok(Access {
+            report: AccessReport {
+                via,
+                distribution: None,
+                source,
+                flags: self.settings.flags.clone(),
+                from_cache: used_cache,
+                notes: self.notes.clone(),
+                without_process: Vec::new(),
+            },
+            cache_keys,
+            seeds,
+            tls,
+            streams: streams(&self.settings),
+            etcdctl: None,
+            manifest_folders: Vec::new(),
+            login: self.settings.login.clone(),
+            processes,
+            kubernetes,
+            expected,
+            silent: self.silent,
+            settings: self.settings,
+        })
+    }
+}
+
+/// Streams other than plain TCP.
+fn streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
+    let own = settings.disposable.clone()?;
+    Some(Arc::new(Loopback(own)))
+}

@@ -1,0 +1,356 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use diagnosis::model::{ClusterId, ListedMember, Observation};
+use etcd_api::Endpoint;
+use etcetera::BaseStrategy as _;
+use jiff::Timestamp;
+use kubernetes::CurrentContext;
+use net::{TlsMaterial, fingerprint};
+use serde::{Deserialize, Serialize};
+
+/// The last good topology of one cluster: names, URLs, ids. No secret is ever in it.
+///
+/// It is kept because the API server dies with etcd: without it nothing would tell where the
+/// members are when they are needed most. It is never an input to a plan.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Topology {
+    /// Shape of the file.
+    pub schema: String,
+    /// The cluster.
+    pub cluster_id: ClusterId,
+    /// When it was seen.
+    pub saved_at: Timestamp,
+    /// Its newest revision then.
+    #[serde(default)]
+    pub revision: i64,
+    /// What it is found by ([`CacheKeys`]).
+    #[serde(default)]
+    pub keys: BTreeSet<String>,
+    /// Its members.
+    pub members: Vec<ListedMember>,
+    /// Its nodes: name and address.
+    pub nodes: Vec<(String, String)>,
+}
+
+impl Topology {
+    /// Whether this context led to it.
+    pub fn is_of(&self, context: &CurrentContext) -> bool {
+        self.keys.contains(&context_key(context))
+    }
+
+    /// Name and address of the nodes; where no API server told them, of the members.
+    pub(crate) fn node_addresses(&self) -> Vec<(String, String)> {
+        if !self.nodes.is_empty() {
+            return self.nodes.clone();
+        }
+        let of = |member: &ListedMember| {
+            let peer = member.peer_urls.first()?;
+            Some((member.label(), Endpoint::parse(peer, true).ok()?.host))
+        };
+        self.members.iter().filter_map(of).collect()
+    }
+
+    /// The members' client endpoints.
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        let urls = self.members.iter().filter_map(|m| m.client_urls.first());
+        urls.filter_map(|url| Endpoint::parse(url, true).ok())
+            .collect()
+    }
+}
+
+/// Version of the file's shape.
+const SCHEMA: &str = "kubectl-etcd/topology/v1";
+
+/// What a topology is found by: the kubeconfig context that led to it, and its endpoints.
+///
+/// None of them may ever lead to another cluster's. A context's name and an address do not tell
+/// clusters apart, let alone etcd's own id, which is made of the first members' addresses: two sites
+/// with the same private network have all three in common. Their CAs differ.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CacheKeys {
+    context: Option<String>,
+    /// `host:port` of those asked.
+    endpoints: BTreeSet<String>,
+    /// That of the CA that verifies the members' certificates. Without one no endpoint is a key.
+    ca: Option<String>,
+}
+
+impl CacheKeys {
+    /// The keys of one run. `context` is that which led to etcd, and none where endpoints or engines
+    /// were named: those may be of another cluster than the context beside them.
+    pub fn of(context: Option<&CurrentContext>, asked: &[Endpoint], tls: &TlsMaterial) -> Self {
+        Self {
+            context: context.map(context_key),
+            endpoints: asked.iter().filter_map(place).collect(),
+            ca: tls.ca_fingerprint(),
+        }
+    }
+
+    fn all(&self) -> BTreeSet<String> {
+        let ca = self.ca.iter();
+        let endpoints = ca.flat_map(|ca| self.endpoints.iter().map(move |at| format!("{at} {ca}")));
+        endpoints.chain(self.context.clone()).collect()
+    }
+
+    /// The file's name: what was reached in the same way is the same cluster, or has taken its place.
+    fn file(&self, cluster: ClusterId) -> Option<String> {
+        let whole = match (&self.context, &self.ca) {
+            (Some(context), _) => context.clone(),
+            (None, Some(ca)) => format!("{cluster} {ca}"),
+            (None, None) => return None,
+        };
+        Some(format!("{}.json", fingerprint(&[whole.as_bytes()])))
+    }
+}
+
+fn context_key(context: &CurrentContext) -> String {
+    format!("context {} {}", context.name, context.fingerprint)
+}
+
+/// Where an endpoint is. This machine's own ports lead wherever a forward leads today.
+fn place(endpoint: &Endpoint) -> Option<String> {
+    let address = endpoint.host.parse::<std::net::IpAddr>();
+    let is_here = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
+    (!is_here).then(|| endpoint.authority())
+}
+
+fn read(file: &Path) -> Option<Topology> {
+    let topology: Topology = serde_json::from_str(&fs::read_to_string(file).ok()?).ok()?;
+    (topology.schema == SCHEMA).then_some(topology)
+}
+
+/// The folder of the cache.
+#[derive(Clone, Debug)]
+pub struct TopologyCache {
+    folder: PathBuf,
+}
+
+impl TopologyCache {
+    /// `$XDG_CACHE_HOME/kubectl-etcd/topology`.
+    pub fn in_home() -> Option<Self> {
+        let base = etcetera::choose_base_strategy().ok()?;
+        Some(Self::at(&base.cache_dir().join("kubectl-etcd/topology")))
+    }
+
+    /// In another folder.
+    pub fn at(folder: &Path) -> Self {
+        Self {
+            folder: folder.to_owned(),
+        }
+    }
+
+    /// The context's own topology, or else the newest that one of the keys leads to.
+    /// A dead member's own endpoint leads to the
+    /// others. Unreadable files are passed over: a cache may be damaged without harm.
+    pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
+        // Reading every file for every context would make a check of all contexts quadratic.
+        let own = keys.context.as_ref().and(keys.file(ClusterId::default()));
+        if let Some(topology) = own.and_then(|file| read(&self.folder.join(file))) {
+            return Some(topology);
+        }
+        let keys = keys.all();
+        let found = self
+            .all()
+            .into_iter()
+            .filter(|t| !t.keys.is_disjoint(&keys));
+        found.max_by_key(|topology| topology.saved_at)
+    }
+
+    /// Every readable topology, for completion of names.
+    pub fn all(&self) -> Vec<Topology> {
+        let Ok(entries) = fs::read_dir(&self.folder) else {
+            return Vec::new();
+        };
+        entries
+            .filter_map(|entry| read(&entry.ok()?.path()))
+            .collect()
+    }
+
+    /// Remembers what an observation saw, where something can lead to it again.
+    /// Failures to write are returned for a note; they spoil nothing.
+    pub fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
+        let Some(cluster_id) = observation.cluster_id else {
+            return Ok(());
+        };
+        let members: Vec<ListedMember> = observation.listed().map(|(l, _)| l.clone()).collect();
+        let Some(file) = keys.file(cluster_id).filter(|_| !members.is_empty()) else {
+            return Ok(());
+        };
+        let mut keys = keys.clone();
+        let urls = members.iter().flat_map(|member| &member.client_urls);
+        let own = urls.filter_map(|url| place(&Endpoint::parse(url, true).ok()?));
+        keys.endpoints.extend(own);
+        // Nodes none of which carries a member are another cluster's.
+        let has_members = observation.members.iter().any(|m| m.node.is_some());
+        let kubernetes = observation.kubernetes.iter().filter(|_| has_members);
+        let nodes = kubernetes.flat_map(|k| &k.nodes);
+        let headers = observation.members.iter().filter_map(|m| m.status.value());
+        let headers = headers.map(|status| status.header);
+        let own = headers.filter(|header| header.cluster_id == cluster_id);
+        let topology = Topology {
+            schema: SCHEMA.to_owned(),
+            cluster_id,
+            saved_at: observation.taken_at,
+            revision: own.map(|header| header.revision).max().unwrap_or(0),
+            keys: keys.all(),
+            members,
+            nodes: nodes
+                .filter_map(|n| Some((n.name.clone(), n.addresses.first()?.clone())))
+                .collect(),
+        };
+        fs::create_dir_all(&self.folder)?;
+        // Beside and renamed: two runs at once never leave half a file.
+        let beside = self.folder.join(format!(".{file}.{}", std::process::id()));
+        let mut out = fs::File::create(&beside)?;
+        out.write_all(serde_json::to_string_pretty(&topology)?.as_bytes())?;
+        drop(out);
+        fs::rename(&beside, self.folder.join(file))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::{AccessReport, ListSource, MemberObservation, OBSERVATION_SCHEMA, Via};
+    use net::Pem;
+
+    /// What a run saw of a cluster of one member at this address.
+    fn seen(id: u64, address: &str) -> Observation {
+        let listed = ListedMember {
+            client_urls: vec![format!("https://{address}:2379")],
+            ..ListedMember::default()
+        };
+        Observation {
+            schema: OBSERVATION_SCHEMA.to_owned(),
+            taken_at: Timestamp::now(),
+            access: AccessReport {
+                via: Via::Endpoints,
+                distribution: None,
+                source: String::new(),
+                flags: Vec::new(),
+                from_cache: None,
+                notes: Vec::new(),
+                without_process: Vec::new(),
+            },
+            cluster_id: Some(ClusterId(id)),
+            list_source: ListSource::default(),
+            members: vec![MemberObservation {
+                listed: Some(listed),
+                ..MemberObservation::default()
+            }],
+            hash_revision: None,
+            kubernetes: None,
+            manifest_folders: Vec::new(),
+        }
+    }
+
+    /// The name is the same everywhere; `site` is what the kubeconfig says else.
+    fn context(site: &str) -> CurrentContext {
+        CurrentContext {
+            name: "kubernetes-admin@kubernetes".to_owned(),
+            fingerprint: site.to_owned(),
+        }
+    }
+
+    fn tls(ca: &str) -> TlsMaterial {
+        let text = format!("-----BEGIN CERTIFICATE-----\n{ca}\n-----END CERTIFICATE-----\n");
+        TlsMaterial {
+            ca: Some(Pem {
+                origin: String::new(),
+                text: text.into_bytes(),
+            }),
+            ..TlsMaterial::default()
+        }
+    }
+
+    fn by_endpoint(url: &str, tls: &TlsMaterial) -> CacheKeys {
+        CacheKeys::of(None, &[Endpoint::parse(url, true).unwrap()], tls)
+    }
+
+    /// The first host of each cluster's own members, by which the tests tell them apart.
+    fn found(cache: &TopologyCache, keys: &CacheKeys) -> Option<String> {
+        let topology = cache.find(keys)?;
+        Some(topology.endpoints()[0].host.clone())
+    }
+
+    #[test]
+    fn a_cluster_is_found_by_what_led_to_it_and_by_any_member() {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(folder.path());
+        let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &own).unwrap();
+        assert_eq!(found(&cache, &own).as_deref(), Some("10.0.0.1"));
+        // Before any certificate is known.
+        let early = CacheKeys::of(Some(&context("a")), &[], &TlsMaterial::default());
+        assert_eq!(found(&cache, &early).as_deref(), Some("10.0.0.1"));
+        let member = by_endpoint("10.0.0.1", &tls("AAAA"));
+        assert_eq!(found(&cache, &member).as_deref(), Some("10.0.0.1"));
+        let text = fs::read_dir(folder.path())
+            .unwrap()
+            .flatten()
+            .next()
+            .unwrap();
+        let text = fs::read_to_string(text.path()).unwrap();
+        assert!(!text.contains("BEGIN"), "{text}");
+    }
+
+    #[test]
+    fn two_sites_with_the_same_names_addresses_and_ids_stay_apart() {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(folder.path());
+        // Only the second members differ: the first one's address makes the same cluster id.
+        for (site, ca, address) in [("a", "AAAA", "10.0.0.2"), ("b", "BBBB", "10.0.0.3")] {
+            let first = Endpoint::parse("10.0.0.1", true).unwrap();
+            let keys = CacheKeys::of(Some(&context(site)), &[first], &tls(ca));
+            cache.save(&seen(1, address), &keys).unwrap();
+        }
+        let of_context =
+            |site: &str| found(&cache, &CacheKeys::of(Some(&context(site)), &[], &tls("")));
+        assert_eq!(of_context("a").as_deref(), Some("10.0.0.2"));
+        assert_eq!(of_context("b").as_deref(), Some("10.0.0.3"));
+        assert_eq!(of_context("c"), None);
+        let of_ca = |tls: &TlsMaterial| found(&cache, &by_endpoint("10.0.0.1", tls));
+        assert_eq!(of_ca(&tls("AAAA")).as_deref(), Some("10.0.0.2"));
+        assert_eq!(of_ca(&tls("BBBB")).as_deref(), Some("10.0.0.3"));
+        // Without a CA nothing tells which site it is.
+        let anyone = TlsMaterial {
+            insecure: true,
+            ..tls("AAAA")
+        };
+        for tls in [tls("CCCC"), anyone, TlsMaterial::default()] {
+            assert_eq!(of_ca(&tls), None);
+        }
+    }
+
+    #[test]
+    fn another_port_of_a_node_and_a_forwarded_port_are_no_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(folder.path());
+        let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &forwarded).unwrap();
+        assert_eq!(found(&cache, &forwarded), None);
+        let events = by_endpoint("https://10.0.0.1:2381", &tls("AAAA"));
+        assert_eq!(found(&cache, &events), None);
+        let own = by_endpoint("https://10.0.0.1:2379", &tls("AAAA"));
+        assert!(found(&cache, &own).is_some());
+    }
+
+    #[test]
+    fn what_took_the_place_of_a_cluster_is_found_in_its_place() {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(folder.path());
+        let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &by_context).unwrap();
+        cache.save(&seen(2, "10.0.0.9"), &by_context).unwrap();
+        // The old one is still there for who names it.
+        let old = by_endpoint("10.0.0.1", &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &old).unwrap();
+        assert_eq!(found(&cache, &by_context).as_deref(), Some("10.0.0.9"));
+        assert_eq!(found(&cache, &old).as_deref(), Some("10.0.0.1"));
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use kubernetes::{Selection, current_context};
+
+use super::{ContextFile, Environment, Settings, follows_context};
+use crate::access::args::AccessArgs;
+
+/// kubectl's own default is no limit. This long is waited for a slow server where nothing else tells
+/// the nodes; where something does, the report does not wait for it (`access::open`).
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The selection that the settings name.
+pub fn kubernetes_selection(settings: &Settings) -> Selection {
+    let kube = &settings.kube;
+    let request_timeout = kube.request_timeout.unwrap_or(REQUEST_TIMEOUT);
+    Selection {
+        kubeconfig: kube.kubeconfig.clone(),
+        fleet: kube.fleet.clone(),
+        context: kube.context.clone(),
+        cluster: kube.kube_cluster.clone(),
+        user: kube.kube_user.clone(),
+        impersonate: kube.as_user.clone(),
+        impersonate_groups: kube.as_group.clone(),
+        insecure: kube.kube_insecure_skip_tls_verify,
+        connect_timeout: Some(settings.dial_timeout),
+        request_timeout: (!request_timeout.is_zero()).then_some(request_timeout),
+    }
+}
+
+/// Merges flags, environment and the context's file.
+pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
+    let environment = Environment::from_process();
+    let bare = Settings::merge(args, &environment, None)?;
+    if !follows_context(args, &environment) {
+        return Ok(bare);
+    }
+    // A broken default kubeconfig must not stop someone who gave endpoints; one that was asked
+    // for by name is an error below.
+    let context = current_context(&kubernetes_selection(&bare)).ok().flatten();
+    let file = match &context {
+        Some(context) => ContextFile::load(&context.name)?,
+        None => None,
+    };
+    Settings::merge(args, &environment, file.as_ref())
+}

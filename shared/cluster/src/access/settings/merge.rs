@@ -1,0 +1,507 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use diagnosis::model::Via;
+use net::{Pem, TlsMaterial};
+use node_helper::HelperSource;
+
+use super::context_file::ContextFile;
+use super::disposable::Disposable;
+use super::environment::Environment;
+use crate::access::args::{AccessArgs, DockerHostArg, KubeArgs, SshArg};
+use crate::access::nodes::DiscoveredNodes;
+use crate::access::parse_duration;
+
+/// etcdctl's defaults (etcdctl/ctlv3/ctl.go).
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Where a setting came from; shown in the report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// It was not set.
+    #[default]
+    Unset,
+    /// A flag.
+    Flag,
+    /// The environment.
+    Environment,
+    /// The file of the kubeconfig context.
+    ContextFile,
+}
+
+/// Everything that was asked for, merged: flags, then the environment, then the context's file.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// etcd endpoints.
+    pub endpoints: Vec<String>,
+    /// Where they came from.
+    pub endpoints_origin: Origin,
+    /// CA file.
+    pub cacert: Option<PathBuf>,
+    /// Client certificate file.
+    pub cert: Option<PathBuf>,
+    /// Client key file.
+    pub key: Option<PathBuf>,
+    /// etcd user and password.
+    pub login: Option<Login>,
+    /// Accept any server certificate of etcd.
+    pub insecure: bool,
+    /// Time allowed for a connection.
+    pub dial_timeout: Duration,
+    /// Time allowed for one call.
+    pub command_timeout: Duration,
+    /// Docker engines.
+    pub docker_hosts: Vec<DockerHostArg>,
+    /// Docker context.
+    pub docker_context: Option<String>,
+    /// Where the Docker settings came from.
+    pub docker_origin: Origin,
+    /// ssh destinations.
+    pub ssh: Vec<SshArg>,
+    /// Where they came from.
+    pub ssh_origin: Origin,
+    /// The node helper to run on machines.
+    pub helper: HelperSource,
+    /// The machines reached with these settings. It is empty until [`open`](super::open) fills it.
+    pub nodes: DiscoveredNodes,
+    /// kubectl's flags as given.
+    pub kube: KubeArgs,
+    /// Whether a kubectl flag was given.
+    pub kube_given: bool,
+    /// The way that is forced.
+    pub via: Option<Via>,
+    /// The image of helper pods.
+    pub helper_image: Option<String>,
+    /// The flags as given, for remedies.
+    pub flags: Vec<String>,
+    /// The cluster is one of our own making.
+    pub disposable: Option<Disposable>,
+    /// Look at every etcd cluster of the nodes, not only at the one that is meant: whoever is to be
+    /// replaced may be a member of either.
+    pub with_neighbours: bool,
+    /// Whether to wait for the login to a node although its etcd ports give no sign of life. A change to
+    /// the cluster does that, and a check does not.
+    pub waits_for_silent_nodes: bool,
+    /// Where to name a node that is slow to accept the ssh connection.
+    pub progress: Option<Printer>,
+}
+
+/// An etcd user. `Debug` never shows the password.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Login {
+    /// Name.
+    pub name: String,
+    /// Password.
+    pub password: String,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Login")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Settings {
+    /// Merges flags, environment and the context's file.
+    ///
+    /// An explicit flag of any kind beats the environment of another kind: an exported
+    /// `ETCDCTL_ENDPOINTS` never wins over `--context prod`. A flag of etcd's own kind (such as
+    /// `--cacert`) keeps the rest of etcd's environment.
+    pub fn merge(
+        args: &AccessArgs,
+        environment: &Environment,
+        file: Option<&ContextFile>,
+    ) -> Result<Self, ShownError> {
+        let etcd = &args.etcd;
+        let etcd_env = |name: &str| environment.get(name).filter(|_| !other_kind_given(args));
+        let file_or_default = ContextFile::default();
+        let file = file.unwrap_or(&file_or_default);
+
+        let env_endpoints: Vec<String> = etcd_env("ETCDCTL_ENDPOINTS")
+            .map(|list| {
+                list.split(',')
+                    .map(|e| e.trim().to_owned())
+                    .filter(|e| !e.is_empty())
+                    .collect()
+            })
+            .unwrap_or_default();
+        let (endpoints, endpoints_origin) = first_list([
+            (&etcd.endpoints, Origin::Flag),
+            (&env_endpoints, Origin::Environment),
+            (&file.endpoints, Origin::ContextFile),
+        ]);
+        let path = |flag: &Option<PathBuf>, name: &str, file: &Option<PathBuf>| {
+            flag.clone()
+                .or_else(|| etcd_env(name).map(PathBuf::from))
+                .or_else(|| file.clone())
+        };
+        let (docker_hosts, mut docker_origin) = first_list([
+            (&args.docker.docker_host, Origin::Flag),
+            (&file.docker_hosts, Origin::ContextFile),
+        ]);
+        let docker_context = args.docker.docker_context.clone();
+        if docker_context.is_some() {
+            docker_origin = Origin::Flag;
+        }
+        let (ssh, ssh_origin) =
+            first_list([(&args.ssh, Origin::Flag), (&file.ssh, Origin::ContextFile)]);
+        if ssh_origin == Origin::Flag && args.via().is_some_and(|via| Via::from(via) != Via::Ssh) {
+            return Err(
+                ShownError::usage("`--ssh` conflicts with the access method in `--via`")
+                    .hinted("remove one of the two flags"),
+            );
+        }
+        let insecure = etcd.insecure_skip_tls_verify
+            || etcd_env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY").is_some_and(is_true);
+        Ok(Self {
+            endpoints,
+            endpoints_origin,
+            cacert: path(&etcd.cacert, "ETCDCTL_CACERT", &file.cacert),
+            cert: path(&etcd.cert, "ETCDCTL_CERT", &file.cert),
+            key: path(&etcd.key, "ETCDCTL_KEY", &file.key),
+            login: login(args, environment)?,
+            insecure,
+            dial_timeout: duration(etcd.dial_timeout, "ETCDCTL_DIAL_TIMEOUT", environment)?
+                .unwrap_or(DIAL_TIMEOUT),
+            command_timeout: duration(
+                etcd.command_timeout,
+                "ETCDCTL_COMMAND_TIMEOUT",
+                environment,
+            )?
+            .unwrap_or(COMMAND_TIMEOUT),
+            docker_hosts,
+            docker_context,
+            docker_origin,
+            ssh,
+            ssh_origin,
+            helper: HelperSource::default(),
+            nodes: DiscoveredNodes::default(),
+            kube: args.kube.clone(),
+            kube_given: args.kube.any_given(),
+            via: args.via().map(Via::from),
+            helper_image: args.helper_image.clone(),
+            flags: args.to_flags(),
+            disposable: None,
+            with_neighbours: false,
+            waits_for_silent_nodes: false,
+            progress: None,
+        })
+    }
+
+    /// Reads the certificates that the flags, the environment or the context's file name.
+    pub(crate) fn tls(&self) -> Result<TlsMaterial, ShownError> {
+        let load = |role, path: &Option<PathBuf>| {
+            path.as_ref().map(|path| Pem::load(role, path)).transpose()
+        };
+        Ok(TlsMaterial {
+            ca: load("CA", &self.cacert)?,
+            cert: load("certificate", &self.cert)?,
+            key: load("key", &self.key)?,
+            insecure: self.insecure,
+        })
+    }
+
+    /// Whether `--ssh` has a pattern, which stands for the nodes of the context.
+    pub(crate) fn has_ssh_pattern(&self) -> bool {
+        self.ssh.iter().any(SshArg::is_pattern)
+    }
+
+    /// Whether engines are named by a pattern, which stands for the nodes of the context.
+    pub(crate) fn names_nodes_engines(&self) -> bool {
+        self.docker_hosts.iter().any(DockerHostArg::is_pattern)
+    }
+
+    /// Whether it is the kubeconfig's context that leads to etcd on this way. What is named by its
+    /// endpoints or engines may be of another cluster than the context beside it.
+    pub(crate) fn led_by_context(&self, via: Via) -> bool {
+        match via {
+            Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
+            Via::Docker => self.docker_origin == Origin::ContextFile || self.names_nodes_engines(),
+            Via::Ssh => {
+                self.ssh_origin == Origin::ContextFile || self.ssh.iter().all(SshArg::is_pattern)
+            }
+            Via::Local => false,
+            Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => true,
+        }
+    }
+}
+
+/// The certificates that were found, overridden by those that the user gave.
+pub(crate) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
+    let mut tls = given.clone();
+    tls.ca = tls.ca.or(found.ca);
+    // A given certificate is never paired with a key that was found.
+    if tls.cert.is_none() && tls.key.is_none() {
+        (tls.cert, tls.key) = (found.cert, found.key);
+    }
+    tls
+}
+
+/// Whether a flag of kubectl's, ssh's or docker's kind was given: then etcd's environment is of another
+/// cluster.
+fn other_kind_given(args: &AccessArgs) -> bool {
+    args.kube.any_given()
+        || !args.ssh.is_empty()
+        || !args.docker.docker_host.is_empty()
+        || args.docker.docker_context.is_some()
+}
+
+/// Whether the kubeconfig's current context is the cluster that is meant, hence the file of its
+/// settings counts: not where endpoints, an engine or this machine are named and no context is.
+pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
+    // A pattern stands for the nodes of the context.
+    let names_engine = args.docker.docker_context.is_some()
+        || args
+            .docker
+            .docker_host
+            .iter()
+            .any(|host| !host.is_pattern());
+    let forced = args.via().map(Via::from);
+    let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
+    // Exported ones are not used where a flag names a way of another kind.
+    let counts = !other_kind_given(args) && matches!(forced, None | Some(Via::Endpoints));
+    let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && counts;
+    let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
+    args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
+}
+
+fn first_list<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (Vec<T>, Origin) {
+    let found = lists.into_iter().find(|(list, _)| !list.is_empty());
+    found.map_or((Vec::new(), Origin::Unset), |(list, origin)| {
+        (list.clone(), origin)
+    })
+}
+
+fn is_true(text: &str) -> bool {
+    matches!(text, "1" | "t" | "T" | "true" | "TRUE" | "True")
+}
+
+fn duration(
+    flag: Option<Duration>,
+    name: &str,
+    environment: &Environment,
+) -> Result<Option<Duration>, ShownError> {
+    match (flag, environment.get(name)) {
+        (Some(flag), _) => Ok(Some(flag)),
+        (None, Some(text)) => parse_duration(text)
+            .map(Some)
+            .map_err(|why| ShownError::usage(format!("the environment variable {name}: {why}"))),
+        (None, None) => Ok(None),
+    }
+}
+
+/// etcd's user, and the password where something gives it.
+fn credentials<'a>(
+    args: &'a AccessArgs,
+    environment: &'a Environment,
+) -> Option<(&'a str, Option<&'a str>)> {
+    let flag = args.etcd.user.as_deref();
+    let exported = || {
+        environment
+            .get("ETCDCTL_USER")
+            .filter(|_| !other_kind_given(args))
+    };
+    let user = flag.or_else(exported)?;
+    let (name, inline) = match user.split_once(':') {
+        Some((name, password)) => (name, Some(password)),
+        None => (user, None),
+    };
+    // The password goes with the user: one who is named by a flag has it from the environment,
+    // whatever other flags there are.
+    let password = args.etcd.password.as_deref();
+    let password = password.or(inline);
+    Some((
+        name,
+        password.or_else(|| environment.get("ETCDCTL_PASSWORD")),
+    ))
+}
+
+/// The user of whom nothing tells the password.
+pub(crate) fn user_without_password(
+    args: &AccessArgs,
+    environment: &Environment,
+) -> Option<String> {
+    let (name, password) = credentials(args, environment)?;
+    password.is_none().then(|| name.to_owned())
+}
+
+fn login(args: &AccessArgs, environment: &Environment) -> Result<Option<Login>, ShownError> {
+    match credentials(args, environment) {
+        None => Ok(None),
+        Some((name, Some(password))) => Ok(Some(Login {
+            name: name.to_owned(),
+            password: password.to_owned(),
+        })),
+        Some((name, None)) => Err(ShownError::usage(format!(
+            "no password was specified for the etcd user {name:?}"
+        ))
+        .hinted("set `ETCDCTL_PASSWORD`, or use `--user NAME:PASSWORD`")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn args(words: &[&str]) -> AccessArgs {
+        use clap::Parser as _;
+        #[derive(clap::Parser)]
+        struct Cli {
+            #[command(flatten)]
+            access: AccessArgs,
+        }
+        Cli::parse_from(std::iter::once("x").chain(words.iter().copied())).access
+    }
+
+    #[test]
+    fn an_explicit_flag_of_another_kind_beats_the_environment() {
+        let env = Environment::of([
+            ("ETCDCTL_ENDPOINTS", "https://staging:2379"),
+            ("ETCDCTL_CACERT", "/s/ca"),
+        ]);
+        let cases: [(&[&str], &[&str], bool); 4] = [
+            (&[], &["https://staging:2379"], true),
+            (&["--context", "prod"], &[], false),
+            (&["--docker-host", "ssh://a"], &[], false),
+            (
+                &["--endpoints", "https://prod:2379"],
+                &["https://prod:2379"],
+                true,
+            ),
+        ];
+        for (words, endpoints, ca_from_env) in cases {
+            let settings = Settings::merge(&args(words), &env, None).unwrap();
+            assert_eq!(settings.endpoints, endpoints, "{words:?}");
+            assert_eq!(settings.cacert.is_some(), ca_from_env, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn endpoints_and_engines_beside_a_context_are_not_taken_for_its_own() {
+        let file = ContextFile {
+            endpoints: vec!["https://prod:2379".to_owned()],
+            docker_hosts: vec!["ssh://prod".parse().unwrap()],
+            ..ContextFile::default()
+        };
+        let cases: [(&[&str], Via, bool); 6] = [
+            (&["--context", "prod"], Via::Api, true),
+            (&["--context", "prod"], Via::Endpoints, true),
+            (&["--context", "prod"], Via::Docker, true),
+            (
+                &["--context", "prod", "--endpoints", "https://staging:2379"],
+                Via::Endpoints,
+                false,
+            ),
+            (
+                &["--context", "prod", "--docker-host", "ssh://staging"],
+                Via::Docker,
+                false,
+            ),
+            (&["--docker-host", "ssh://{address}"], Via::Docker, true),
+        ];
+        for (words, via, led) in cases {
+            let settings =
+                Settings::merge(&args(words), &Environment::default(), Some(&file)).unwrap();
+            assert_eq!(settings.led_by_context(via), led, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn the_flags_for_remedies_never_hold_a_password() {
+        let given = args(&[
+            "--user",
+            "root:s3cret",
+            "--password",
+            "s3cret",
+            "--endpoints",
+            "a:1,b:2",
+        ]);
+        let flags = given.to_flags().join(" ");
+        assert_eq!(flags, "--endpoints a:1,b:2 --user root");
+        let settings = Settings::merge(&given, &Environment::default(), None).unwrap();
+        assert!(!format!("{settings:?}").contains("s3cret"));
+    }
+
+    #[test]
+    fn a_user_without_a_password_is_a_usage_error() {
+        let error = Settings::merge(&args(&["--user", "root"]), &Environment::default(), None);
+        assert_eq!(error.unwrap_err().kind(), base::error::Kind::Usage);
+    }
+
+    #[test]
+    fn the_password_goes_with_the_user_whatever_other_flags_there_are() {
+        let env = Environment::of([
+            ("ETCDCTL_USER", "staging"),
+            ("ETCDCTL_PASSWORD", "exported"),
+        ]);
+        type Case<'a> = (&'a [&'a str], Option<(&'a str, &'a str)>);
+        let cases: [Case<'_>; 5] = [
+            (&[], Some(("staging", "exported"))),
+            (&["--context", "prod"], None),
+            (
+                &["--context", "prod", "--user", "root"],
+                Some(("root", "exported")),
+            ),
+            (
+                &["--docker-host", "ssh://a", "--user", "root:own"],
+                Some(("root", "own")),
+            ),
+            (
+                &["--user", "root", "--password", "own"],
+                Some(("root", "own")),
+            ),
+        ];
+        for (words, want) in cases {
+            let login = Settings::merge(&args(words), &env, None).unwrap().login;
+            let got = login
+                .as_ref()
+                .map(|l| (l.name.as_str(), l.password.as_str()));
+            assert_eq!(got, want, "{words:?}");
+        }
+        let nothing = Environment::default();
+        let asked = |words: &[&str]| user_without_password(&args(words), &nothing);
+        assert_eq!(asked(&["--user", "root"]).as_deref(), Some("root"));
+        assert_eq!(asked(&["--user", "root:"]), None);
+        assert_eq!(asked(&[]), None);
+    }
+
+    #[test]
+    fn the_contexts_settings_are_left_out_where_another_cluster_is_named() {
+        let nothing = Environment::default();
+        let exported = Environment::of([("ETCDCTL_ENDPOINTS", "https://staging:2379")]);
+        let cases: [(&[&str], &Environment, bool); 14] = [
+            (&["--ssh", "staging"], &nothing, false),
+            (&["--ssh", "{address}"], &exported, true),
+            (&[], &nothing, true),
+            (&[], &exported, false),
+            (&["--via", "endpoints"], &exported, false),
+            (&["--via", "docker"], &exported, true),
+            (&["--via", "api-portforward"], &exported, true),
+            (&["--endpoints", "https://staging:2379"], &nothing, false),
+            (&["--docker-host", "ssh://staging"], &nothing, false),
+            (&["--docker-context", "staging"], &nothing, false),
+            (&["--via", "local"], &nothing, false),
+            (&["--docker-host", "ssh://{address}"], &exported, true),
+            (&["--context", "prod"], &exported, true),
+            (
+                &["--context", "prod", "--endpoints", "https://prod:2379"],
+                &nothing,
+                true,
+            ),
+        ];
+        for (words, environment, follows) in cases {
+            assert_eq!(
+                follows_context(&args(words), environment),
+                follows,
+                "{words:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Merges the access flags with the environment and the context's settings file.
+
+mod context_file;
+pub mod disposable;
+pub mod endpoints;
+mod environment;
+mod load;
+mod merge;
+pub mod named;
+mod password;
+
+pub use context_file::ContextFile;
+pub use disposable::Disposable;
+pub use environment::Environment;
+pub use load::{kubernetes_selection, settings};
+pub(super) use merge::overridden;
+pub use merge::{Login, Origin, Settings, follows_context};
+pub use named::Named;
+pub use password::with_password;

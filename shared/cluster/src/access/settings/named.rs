@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The endpoints and nodes that the user named, each of which the report must account for.
+
+use diagnosis::model::Via;
+use etcd_api::Endpoint;
+
+use super::{Origin, Settings};
+
+/// What the user named with flags, the environment or a settings file. Patterns such as
+/// `{address}` name nothing in particular, so their nodes are not included.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Named {
+    pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) nodes: Vec<NamedNode>,
+}
+
+/// An ssh destination or a Docker engine.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct NamedNode {
+    /// Its address, which is also the `seen_on` of its processes.
+    pub place: String,
+    /// Its node name, member name and hosts, as far as they are known.
+    pub names: Vec<String>,
+}
+
+/// Whether this access method connects to the endpoints in the settings.
+pub(crate) fn uses_endpoints(settings: &Settings, via: Via) -> bool {
+    let origin = settings.endpoints_origin;
+    via == Via::Endpoints
+        || via == Via::Ssh && (origin == Origin::Flag || origin == settings.ssh_origin)
+}
+
+/// A note that lists what the user named and this access method does not contact.
+pub(crate) fn unused_note(settings: &Settings, via: Via) -> Option<String> {
+    let mut unused = Vec::new();
+    if !uses_endpoints(settings, via) {
+        unused.extend(settings.endpoints.iter().cloned());
+    }
+    if via != Via::Ssh {
+        let destinations = settings.ssh.iter().filter(|ssh| !ssh.is_pattern());
+        unused.extend(destinations.map(ToString::to_string));
+    }
+    if !matches!(via, Via::Endpoints | Via::Docker | Via::Local) {
+        let engines = settings.docker_hosts.iter();
+        let engines = engines.filter(|engine| !engine.is_pattern());
+        unused.extend(engines.map(ToString::to_string));
+        unused.extend(settings.docker_context.clone());
+    }
+    (!unused.is_empty())
+        .then(|| format!("the access method {via} does not use {}", unused.join(", ")))
+}

@@ -1,0 +1,497 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use containers::docker::{
+    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
+};
+use diagnosis::model::{
+    EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
+};
+use etcd_api::Endpoint;
+use etcd_api::config::{endpoints_of, of_one_cluster, parse_config_file};
+use net::{Pem, TlsMaterial};
+use serde_json::Value;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use super::container::{
+    client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
+};
+use crate::access::args::DockerHostArg;
+use crate::access::nodes::silent_hosts::SilentHosts;
+use crate::access::nodes::{Arrival, client_certificate};
+use crate::access::settings::named::NamedNode;
+
+/// Lines of a container's log that the diagnosis reads: a crash loop's last life with its panic
+/// and the goroutine traces after it fit.
+const LOG_LINES: u32 = 600;
+
+/// Once the client certificate is settled, how long the other engines may take to add their endpoints.
+const GRACE: Duration = Duration::from_millis(150);
+
+/// More than any certificate file is long.
+const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
+
+/// One engine to ask.
+#[derive(Clone)]
+pub struct EngineTarget {
+    /// The node, where it is known.
+    pub node: Option<String>,
+    /// The engine.
+    pub engine: Engine,
+    /// Whether the user named this engine, as opposed to a pattern or an ssh destination.
+    pub(crate) is_named: bool,
+}
+
+impl EngineTarget {
+    pub(crate) fn named(&self) -> Option<NamedNode> {
+        let place = self.engine.host().to_owned();
+        let url = url::Url::parse(&place).ok();
+        let host = url.as_ref().and_then(url::Url::host_str);
+        let host = host.map(|host| host.trim_matches(['[', ']']).to_owned());
+        let names = self.node.clone().into_iter().chain(host).collect();
+        self.is_named.then_some(NamedNode { place, names })
+    }
+}
+
+/// What the first look at a container tells, before its log is read.
+pub struct FirstLook {
+    /// etcd's configuration.
+    pub config: EtcdConfig,
+    /// Client certificates out of the container.
+    pub tls: Option<TlsMaterial>,
+}
+
+/// Makes engines from `--docker-host` (patterns are expanded over `nodes`: name and address)
+/// and `--docker-context`. `connecting` is the time allowed for a connection, a login by ssh included;
+/// each call then has `deadline`.
+pub fn targets(
+    hosts: &[DockerHostArg],
+    context: Option<&str>,
+    nodes: &[(String, String)],
+    connecting: Duration,
+    deadline: Duration,
+) -> Result<Vec<EngineTarget>, ShownError> {
+    let mut wanted: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
+    for host in hosts {
+        if host.is_pattern() {
+            for (node, address) in nodes {
+                let url = host.expand(node, address);
+                wanted.push((
+                    Some(node.clone()),
+                    EngineOptions {
+                        host: Some(url),
+                        ..Default::default()
+                    },
+                    false,
+                ));
+            }
+        } else {
+            let options = EngineOptions {
+                host: Some(host.url.clone()),
+                ..Default::default()
+            };
+            wanted.push((host.node.clone(), options, true));
+        }
+    }
+    if let Some(name) = context {
+        wanted.push((
+            None,
+            EngineOptions {
+                context: Some(name.to_owned()),
+                ..Default::default()
+            },
+            true,
+        ));
+    }
+    let environment = Environment::from_process();
+    let mut targets = Vec::new();
+    for (node, options, is_named) in wanted {
+        // DOCKER_HOST and DOCKER_CONTEXT must not bend what was asked for by name.
+        let environment = Environment {
+            docker_host: None,
+            docker_context: None,
+            ..environment.clone()
+        };
+        let resolved = resolve(&options, &environment)?;
+        let engine = Engine::connecting_within(&resolved.endpoint, connecting)?;
+        let engine = engine.with_deadline(deadline);
+        targets.push(EngineTarget {
+            node,
+            engine,
+            is_named,
+        });
+    }
+    Ok(targets)
+}
+
+/// The etcd containers of one engine, with their raw inspect objects; with a label (`key=value`) those
+/// that have it.
+async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Value>, EngineError> {
+    let label = label.map(|label| ("label".to_owned(), label.to_owned()));
+    let filter = ListFilter {
+        all: true,
+        filters: label.into_iter().collect(),
+    };
+    let listed = engine.list_containers(&filter).await?;
+    let mut found = Vec::new();
+    for entry in listed.iter().filter(|entry| may_be_etcd(entry)) {
+        if let Some(id) = entry["Id"].as_str() {
+            match engine.inspect_container(id).await {
+                Ok(inspect) => found.push(inspect),
+                // It went away between the two calls.
+                Err(EngineError::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(newest_of_each_member(found))
+}
+
+/// Of several containers of one member (one set aside by an earlier replacement, the dead lives
+/// that a kubelet keeps) the one that matters: a running one, else the newest.
+fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
+    let rank = |inspect: &Value| {
+        let process = process_from_inspect(inspect, "");
+        let alive = match process.state {
+            ProcessState::Running | ProcessState::Paused | ProcessState::Restarting => 1,
+            _ => 0,
+        };
+        (
+            alive,
+            inspect["Created"].as_str().unwrap_or_default().to_owned(),
+        )
+    };
+    found.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
+    let mut seen = Vec::new();
+    found.retain(|inspect| {
+        let config = process_from_inspect(inspect, "").config;
+        let key = (
+            config.get("name").unwrap_or("default").to_owned(),
+            config.get("data-dir").unwrap_or_default().to_owned(),
+            config
+                .get("listen-client-urls")
+                .unwrap_or_default()
+                .to_owned(),
+            // What tells members apart may stand in a file: then its mounts tell them apart.
+            match &config.config_file {
+                Some(file) => format!("{file} {}", inspect["Mounts"]),
+                None => String::new(),
+            },
+        );
+        let new = !seen.contains(&key);
+        seen.push(key);
+        new
+    });
+    found
+}
+
+/// The containers of the cluster that is meant, and the names of those of another one on the same nodes.
+fn of_the_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
+    let configs: Vec<EtcdConfig> = found.iter().map(config_from_inspect).collect();
+    let belong = of_one_cluster(&configs.iter().collect::<Vec<_>>(), ports);
+    let (mut own, mut others) = (Vec::new(), Vec::new());
+    for (inspect, belongs) in found.into_iter().zip(belong) {
+        if belongs {
+            own.push(inspect);
+        } else {
+            others.push(process_from_inspect(&inspect, "").name);
+        }
+    }
+    (own, others)
+}
+
+/// How engines are asked.
+#[derive(Clone)]
+pub struct Asking {
+    /// Fetch the client certificates out of the containers.
+    pub read_certificates: bool,
+    /// Time allowed for a connection.
+    pub dial_timeout: Duration,
+    /// `key=value`: look only at containers that have this label.
+    pub label: Option<String>,
+    /// Client ports of the cluster that is meant, where they are known.
+    pub ports: Vec<u16>,
+    /// Keep what belongs to another cluster, too.
+    pub with_neighbours: bool,
+    /// The hosts that are not worth waiting for.
+    pub silent: SilentHosts,
+}
+
+/// Asks every engine at once. First looks and full observations come through the two channels as
+/// they arrive; both close when every engine has answered or given up.
+pub fn spawn(
+    targets: Vec<EngineTarget>,
+    asking: &Asking,
+    looks: &mpsc::UnboundedSender<FirstLook>,
+    processes: &mpsc::UnboundedSender<Arrival<ProcessObservation>>,
+) {
+    for target in targets {
+        let asking = asking.clone();
+        let looks = looks.clone();
+        let processes = processes.clone();
+        tokio::spawn(async move {
+            let place = target.engine.host().to_owned();
+            // Connection and calls have their own bounds (see `targets`): a busy node takes its time, and
+            // what it knows is the cause that is looked for. A dead one does not hold up the report.
+            let began = Instant::now();
+            let found = etcd_containers(&target.engine, asking.label.as_deref());
+            // A firewall may refuse etcd's port alone, and at once: ssh gets its time all the same.
+            let least = tokio::time::sleep(asking.dial_timeout);
+            let given_up = async { tokio::join!(asking.silent.heard(&place), least) };
+            let found = tokio::select! {
+                found = found => found,
+                _ = given_up => Err(EngineError::TimedOut {
+                    host: place.clone(),
+                    what: "the list of containers".to_owned(),
+                    seconds: began.elapsed().as_secs(),
+                }),
+            };
+            let found = found.map(|found| match asking.with_neighbours {
+                true => (found, Vec::new()),
+                false => of_the_cluster(found, &asking.ports),
+            });
+            match found {
+                Ok((found, others)) if found.is_empty() => {
+                    let mut why = format!("{place} has no etcd container");
+                    if !others.is_empty() {
+                        why += &format!(" except for another etcd cluster ({})", others.join(", "));
+                    }
+                    let error = ShownError::unknown(why);
+                    let _ = processes.send(Arrival::Missing { place, error });
+                }
+                Ok((found, _)) => {
+                    for inspect in found {
+                        let certificates = asking.read_certificates;
+                        look_at(&target, inspect, certificates, &looks, &processes).await;
+                    }
+                }
+                Err(error) => {
+                    let _ = processes.send(Arrival::Missing {
+                        place,
+                        error: error.into(),
+                    });
+                }
+            }
+        });
+    }
+}
+
+/// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
+/// After the first certificate, the other engines get `patience` to confirm it. Every engine has
+/// deadlines of its own, so without any look this ends when the last of them has given up.
+pub async fn first(
+    looks: &mut mpsc::UnboundedReceiver<FirstLook>,
+    patience: Duration,
+) -> (Vec<Endpoint>, Option<TlsMaterial>) {
+    let mut seeds: Vec<Endpoint> = Vec::new();
+    let mut found: Vec<TlsMaterial> = Vec::new();
+    let mut deadline: Option<Instant> = None;
+    loop {
+        let look = match deadline {
+            Some(at) => timeout_at(at, looks.recv()).await.unwrap_or(None),
+            None => looks.recv().await,
+        };
+        let Some(look) = look else { break };
+        for endpoint in endpoints_of(&look.config) {
+            if !seeds.contains(&endpoint) {
+                seeds.push(endpoint);
+            }
+        }
+        found.extend(look.tls);
+        let wait = if seeds.is_empty() {
+            None
+        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
+            Some(GRACE)
+        } else {
+            let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
+            is_usable.then_some(patience)
+        };
+        let limit = wait.map(|wait| Instant::now() + wait);
+        deadline = deadline.into_iter().chain(limit).min();
+    }
+    let best = client_certificate::best(&found);
+    (seeds, best.map(|index| found.swap_remove(index)))
+}
+
+async fn look_at(
+    target: &EngineTarget,
+    inspect: Value,
+    read_certificates: bool,
+    looks: &mpsc::UnboundedSender<FirstLook>,
+    processes: &mpsc::UnboundedSender<Arrival<ProcessObservation>>,
+) {
+    let host = target.engine.host();
+    let mut process = process_from_inspect(&inspect, host);
+    process.node.clone_from(&target.node);
+    let id = process.id.clone().unwrap_or_default();
+    process.config = settings_in_file(&target.engine, &id, process.config).await;
+    let certificates = async {
+        if read_certificates {
+            read_client_certificate(&target.engine, &id, &inspect, &process.config).await
+        } else {
+            None
+        }
+    };
+    let log = read_log(&target.engine, &id, &process.name);
+    let (tls, log) = tokio::join!(
+        async {
+            let tls = certificates.await;
+            // Sent before the log is there: the members can be asked meanwhile.
+            let _ = looks.send(FirstLook {
+                config: process.config.clone(),
+                tls: tls.clone(),
+            });
+            tls
+        },
+        log
+    );
+    drop(tls);
+    process.log = log;
+    let _ = processes.send(Arrival::Found(process));
+}
+
+/// The settings that stand in a `--config-file`, where there is one and it can be read: with it etcd
+/// reads neither its other flags nor its environment.
+async fn settings_in_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
+    let Some(path) = config.config_file.clone() else {
+        return config;
+    };
+    match read_text(engine, container, &path).await {
+        Some(text) => parse_config_file(&path, &text).unwrap_or(config),
+        None => config,
+    }
+}
+
+/// A small text file of a container, running or not; links are followed a few steps.
+async fn read_text(engine: &Engine, container: &str, path: &str) -> Option<String> {
+    let pem = read_pem(engine, container, path).await?;
+    String::from_utf8(pem.text).ok()
+}
+
+/// The end of a container's log as plain lines.
+async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
+    let began = std::time::Instant::now();
+    match engine.logs_tail(id, LOG_LINES, None).await {
+        Ok(lines) => Probe::answered(
+            LogTail {
+                source: format!("docker logs {name} on {}", engine.host()),
+                lines: lines.into_iter().map(|line| line.text).collect(),
+            },
+            began.elapsed(),
+        ),
+        Err(error) => Probe::failed(ProbeErrorKind::Other, ShownError::from(error).message()),
+    }
+}
+
+/// The first complete set of client certificate files that the container holds.
+async fn read_client_certificate(
+    engine: &Engine,
+    id: &str,
+    inspect: &Value,
+    config: &EtcdConfig,
+) -> Option<TlsMaterial> {
+    for [ca, cert, key] in client_certificate_paths(inspect, config) {
+        let (ca, cert, key) = tokio::join!(
+            read_pem(engine, id, &ca),
+            read_pem(engine, id, &cert),
+            read_pem(engine, id, &key)
+        );
+        if let (Some(ca), Some(cert), Some(key)) = (ca, cert, key) {
+            return Some(TlsMaterial {
+                ca: Some(ca),
+                cert: Some(cert),
+                key: Some(key),
+                insecure: false,
+            });
+        }
+    }
+    None
+}
+
+async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
+    let mut path = path.to_owned();
+    // A link (Kubernetes' projected files, `current.pem`) is followed a few steps.
+    for _ in 0..4 {
+        let entries = engine
+            .read_archive(id, &path, CERTIFICATE_LIMIT_BYTES)
+            .await
+            .ok()?;
+        let entry = entries.into_iter().next()?;
+        match entry.kind {
+            EntryKind::File => {
+                let origin = format!("{path} in the etcd container on {}", engine.host());
+                return Some(Pem {
+                    origin,
+                    text: entry.bytes,
+                });
+            }
+            EntryKind::Symlink { target } if target.starts_with('/') => path = target,
+            EntryKind::Symlink { target } => {
+                let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+                path = format!("{folder}/{target}");
+            }
+            _ => return None,
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The engines answer further apart than [`GRACE`], and a last one never does.
+    async fn chosen(arrivals: &[&TlsMaterial], patience: Duration) -> Option<TlsMaterial> {
+        let (sender, mut looks) = mpsc::unbounded_channel();
+        let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
+        let engines = async {
+            for &tls in arrivals {
+                let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
+                sender.send(FirstLook { config, tls }).unwrap();
+                tokio::time::sleep(GRACE * 2).await;
+            }
+        };
+        let ((seeds, tls), ()) = tokio::join!(first(&mut looks, patience), engines);
+        assert_eq!(seeds.len(), 1);
+        tls
+    }
+
+    #[tokio::test]
+    async fn a_broken_node_that_answers_first_does_not_supply_the_certificate() {
+        let [valid, broken @ ..] = &client_certificate::tests::examples();
+        for broken in broken {
+            let tls = chosen(&[broken, valid, valid], Duration::from_secs(60)).await;
+            assert_eq!(tls.as_ref(), Some(valid));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_unconfirmed_certificate_is_used_if_the_other_engines_stay_silent() {
+        let [valid, ..] = &client_certificate::tests::examples();
+        let tls = chosen(&[valid], GRACE).await;
+        assert_eq!(tls.as_ref(), Some(valid));
+    }
+
+    #[test]
+    fn the_events_etcd_of_a_node_is_left_out_and_named() {
+        let inspect = |name: &str, client: u16, peer: u16| {
+            serde_json::json!({
+                "Name": format!("/{name}"), "State": {"Status": "running"},
+                "Config": {"Cmd": ["/usr/local/bin/etcd"], "Env": [
+                    format!("ETCD_NAME={name}"),
+                    format!("ETCD_ADVERTISE_CLIENT_URLS=https://10.0.0.1:{client}"),
+                    format!("ETCD_INITIAL_CLUSTER={name}=https://10.0.0.1:{peer}"),
+                ]}
+            })
+        };
+        let main = inspect("etcd1", 2379, 2380);
+        let events = inspect("etcd1-events", 2381, 2382);
+        let other = vec!["etcd1-events".to_owned()];
+        let both = of_the_cluster(vec![events.clone(), main.clone()], &[]);
+        assert_eq!(both, (vec![main], other.clone()));
+        assert_eq!(of_the_cluster(vec![events], &[]), (Vec::new(), other));
+    }
+}

@@ -1,0 +1,472 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Logs in to the nodes that `--ssh` names, and from there finds the other members' nodes.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use diagnosis::model::ListedMember;
+use etcd_api::{Dialer, Endpoint, EtcdClient};
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use machine::Machine;
+use machine::ssh::{Destination, announce_wait, log_in};
+use net::{TlsMaterial, client_config};
+use tokio::time::timeout;
+
+use super::port_probe::Witness;
+use crate::access::args::SshArg;
+use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, client_certificate, names_in};
+use crate::access::settings::Settings;
+use crate::access::source::docker::Asking;
+use crate::access::source::machine::{Search, Survey, find_installation, survey};
+
+/// The most addresses to try from a database, which also holds those of removed members.
+const MAX_STORED_PEERS: usize = 16;
+
+/// One attempt to log in to a node and look at it.
+pub struct NodeVisit {
+    pub destination: Destination,
+    pub node: DiscoveredNode,
+    /// `None` if the node was not reached.
+    pub survey: Option<Survey>,
+    /// Whether the user named this destination, as opposed to a pattern or the member list.
+    pub is_named: bool,
+    host_name: String,
+}
+
+/// A node to log in to.
+#[derive(Debug)]
+struct SshTarget {
+    destination: Destination,
+    node_name: Option<String>,
+    address: Option<String>,
+}
+
+/// What the discovery works with.
+pub struct SshDiscovery<'a> {
+    pub settings: &'a Settings,
+    /// The certificates that the user gave.
+    pub tls: &'a TlsMaterial,
+    pub asking: Asking,
+    pub connect_timeout: Duration,
+}
+
+impl SshDiscovery<'_> {
+    /// Visits all nodes, given the names and addresses that Kubernetes or the cache knows.
+    pub async fn run(&self, known: &[(String, String)]) -> Result<Vec<NodeVisit>, ShownError> {
+        let targets = targets(&self.settings.ssh, known).map_err(invalid)?;
+        self.settings.nodes.forget_failures();
+        let witness = Witness::default();
+        let mut visits = self.visit_all(targets, &witness).await;
+        if known.is_empty() {
+            let targets = self.other_nodes(&visits).await.map_err(invalid)?;
+            for mut visit in self.visit_all(targets, &witness).await {
+                visit.node.is_from_member_list = true;
+                visits.push(visit);
+            }
+        }
+        // Two destinations can lead to one machine.
+        let mut seen = BTreeSet::new();
+        visits.retain(|visit| match &visit.survey {
+            Some(survey) => seen.insert((visit.host_name.clone(), survey.endpoints.clone())),
+            None => true,
+        });
+        if known.is_empty() && !self.settings.kube_given {
+            use_host_names(&mut visits);
+        }
+        self.settings.nodes.set(nodes_of(&visits));
+        Ok(visits)
+    }
+
+    async fn visit_all(&self, targets: Vec<SshTarget>, witness: &Witness) -> Vec<NodeVisit> {
+        join_all(
+            targets
+                .into_iter()
+                .map(|target| self.visit(target, witness)),
+        )
+        .await
+    }
+
+    async fn visit(&self, target: SshTarget, witness: &Witness) -> NodeVisit {
+        let SshTarget {
+            destination,
+            node_name,
+            address,
+        } = target;
+        let earlier = self.settings.nodes.machine(&destination.to_string());
+        let machine = match earlier.filter(|machine| machine.check_connection().is_ok()) {
+            Some(machine) => Ok(machine),
+            None => {
+                let silence = witness.silence(
+                    self.settings,
+                    address.as_deref().unwrap_or(&destination.host),
+                );
+                let wait = announce_wait(&destination, self.settings.progress);
+                log_in(
+                    &destination,
+                    &self.settings.helper,
+                    self.connect_timeout,
+                    async { tokio::join!(silence, wait).0 },
+                )
+                .await
+            }
+        };
+        let names = [node_name.clone(), address, Some(destination.host.clone())];
+        let mut given = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
+        let mut visit = NodeVisit {
+            is_named: given.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
+            destination,
+            node: DiscoveredNode {
+                machine: machine.clone(),
+                installation: None,
+                names: names.into_iter().flatten().collect(),
+                is_from_member_list: false,
+            },
+            survey: None,
+            host_name: String::new(),
+        };
+        let Ok(machine) = machine else { return visit };
+        // On a failing disk, a read may never return.
+        let limit = self.settings.command_timeout * 6;
+        let failure = match timeout(limit, self.inspect(&machine, node_name, &mut visit)).await {
+            Ok(()) => machine
+                .check_connection()
+                .err()
+                .map(|error| error.to_string()),
+            Err(_) => Some(format!(
+                "{} did not respond within {} s",
+                machine.name(),
+                limit.as_secs()
+            )),
+        };
+        if let Some(failure) = failure {
+            // What was read is incomplete, and could make a running member look stopped.
+            (visit.survey, visit.node.installation) = (None, None);
+            visit.node.machine = Err(ShownError::unknown(failure).hinted("run the command again"));
+        }
+        witness.offer(&visit);
+        visit
+    }
+
+    async fn inspect(
+        &self,
+        machine: &Arc<dyn Machine>,
+        name: Option<String>,
+        visit: &mut NodeVisit,
+    ) {
+        let (installation, host_name) = tokio::join!(
+            find_installation(machine.as_ref(), Search::Processes),
+            machine.read_text("/proc/sys/kernel/hostname"),
+        );
+        let (asking, limit) = (self.asking.clone(), self.settings.command_timeout);
+        let mut survey = survey(machine, installation.as_ref(), self.tls, asking, limit).await;
+        for process in &mut survey.processes {
+            process.node.clone_from(&name);
+            visit.node.names.extend(names_in(&process.config));
+        }
+        if let Some(installation) = &installation {
+            visit.node.names.extend(names_in(&installation.config));
+        }
+        if let Some(folder) = &mut survey.manifest_folder {
+            folder.node =
+                name.or_else(|| Some(installation.as_ref()?.config.get("name")?.to_owned()));
+        }
+        visit.host_name = host_name.unwrap_or_default().trim().to_lowercase();
+        (visit.survey, visit.node.installation) = (Some(survey), installation);
+    }
+
+    /// The members' nodes that were not named. They get the user and port of the first that was.
+    async fn other_nodes(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
+        let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
+            return Ok(Vec::new());
+        };
+        let mut peers = self.peers(visits, first).await;
+        // If the user's ssh configuration knows one node by name, it knows the others by name too.
+        let uses_names = peers
+            .iter()
+            .any(|(name, _)| *name == first.destination.host);
+        peers.sort();
+        let mut seen = BTreeSet::new();
+        peers.retain(|(name, address)| {
+            let is_visited = |visit: &NodeVisit| {
+                visit.node.is_called(address)
+                    || visit.survey.is_none() && visit.node.is_called(name)
+            };
+            let is_loopback = matches!(address.as_str(), "localhost" | "127.0.0.1" | "::1");
+            !is_loopback && !visits.iter().any(is_visited) && seen.insert(address.clone())
+        });
+        let targets = peers.into_iter().map(|(name, address)| {
+            let name = if name.is_empty() { &address } else { &name };
+            let destination = match pattern_for(&self.settings.ssh, name) {
+                Some(pattern) => pattern.expand(name, &address)?,
+                None => first
+                    .destination
+                    .with_host(if uses_names { name } else { &address })?,
+            };
+            Ok(SshTarget {
+                destination,
+                node_name: None,
+                address: Some(address),
+            })
+        });
+        targets.collect()
+    }
+
+    /// The members' names and peer addresses. A name is empty if it is not known.
+    async fn peers(&self, visits: &[NodeVisit], first: &NodeVisit) -> Vec<(String, String)> {
+        let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
+        let configured: BTreeSet<Endpoint> = surveys.flat_map(|s| s.endpoints.clone()).collect();
+        let mut members = self.member_list(visits, &configured).await;
+        if members.is_empty() {
+            let stored = timeout(self.settings.command_timeout, stored_peers(first)).await;
+            let stored = &stored.ok().flatten().unwrap_or_default() - &configured;
+            members = self.member_list(visits, &stored).await;
+            // A stored address may since have gone to another cluster.
+            if !members.iter().any(|(_, host)| first.node.is_called(host)) {
+                let connected =
+                    timeout(self.settings.command_timeout, connected_peers(first)).await;
+                let hosts = configured.into_iter().map(|endpoint| endpoint.host);
+                let hosts = hosts.chain(connected.ok().flatten().unwrap_or_default());
+                members = hosts.map(|host| (String::new(), host)).collect();
+            }
+        }
+        members
+    }
+
+    /// The first member list with more than one entry: a member that was restarted without its
+    /// data lists only itself.
+    async fn member_list(
+        &self,
+        visits: &[NodeVisit],
+        endpoints: &BTreeSet<Endpoint>,
+    ) -> Vec<(String, String)> {
+        let tls = client_tls(visits, self.tls).ok();
+        let Some(config) = tls.and_then(|tls| client_config(&tls).ok()) else {
+            return Vec::new();
+        };
+        let tunnels = DiscoveredNodes::default();
+        tunnels.set(nodes_of(visits));
+        let dialer =
+            Dialer::new(Arc::new(config), self.settings.dial_timeout).over(Arc::new(tunnels));
+        let mut answers: FuturesUnordered<_> =
+            endpoints.iter().map(|at| self.ask(&dialer, at)).collect();
+        while let Some(answer) = answers.next().await {
+            if let Some(members) = answer.filter(|members| members.len() > 1) {
+                let peers = members.into_iter().filter_map(|member| {
+                    let peer = Endpoint::parse(member.peer_urls.first()?, true).ok()?;
+                    Some((member.name, peer.host))
+                });
+                return peers.collect();
+            }
+        }
+        Vec::new()
+    }
+
+    async fn ask(&self, dialer: &Dialer, endpoint: &Endpoint) -> Option<Vec<ListedMember>> {
+        let client = EtcdClient::connect(dialer, endpoint, self.settings.command_timeout);
+        let mut client = client.await.ok()?;
+        let mut list = client.member_list(false).await;
+        if let (Err(_), Some(login)) = (&list, &self.settings.login) {
+            client
+                .authenticate(&login.name, &login.password)
+                .await
+                .ok()?;
+            list = client.member_list(false).await;
+        }
+        Some(list.ok()?.1)
+    }
+}
+
+/// The certificates to use for all members, with those that the user gave in place of the nodes'.
+pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMaterial, ShownError> {
+    let results = || {
+        visits
+            .iter()
+            .filter_map(|visit| Some(&visit.survey.as_ref()?.tls))
+    };
+    let mut found: Vec<TlsMaterial> = results().flatten().cloned().collect();
+    let best = client_certificate::best(&found).map(|index| found.swap_remove(index));
+    let error = results().find_map(|result| result.clone().err());
+    match (best, error) {
+        (None, Some(error)) => Err(error),
+        (best, _) => Ok(crate::access::settings::overridden(
+            best.unwrap_or_default(),
+            given,
+        )),
+    }
+}
+
+/// Guesses the other members' endpoints from the peer URLs in a stopped member's database. The
+/// configuration of kubeadm's first node names no other member.
+///
+/// The text could also come from a stored key, so the result is only used over verified TLS, and
+/// never as an ssh destination.
+async fn stored_peers(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
+    let survey = visit.survey.as_ref()?;
+    let is_verified = survey
+        .tls
+        .as_ref()
+        .is_ok_and(|tls| tls.ca.is_some() && !tls.insecure);
+    let own = survey
+        .endpoints
+        .first()
+        .filter(|own| own.tls && is_verified)?;
+    let directory = visit.node.installation.as_ref()?.config.get("data-dir")?;
+    let database = format!("{directory}/member/snap/db");
+    let command = [
+        "grep",
+        "-aoEz",
+        "-m100",
+        r#""peerURLs":\["[^"]{1,300}"#,
+        "--",
+        &database,
+    ];
+    let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
+    let endpoints: BTreeSet<Endpoint> = String::from_utf8_lossy(&output.stdout)
+        .split(['\0', '\n'])
+        .filter_map(|found| Endpoint::parse(found.rsplit('"').next()?, true).ok())
+        .map(|peer| Endpoint {
+            host: peer.host,
+            ..own.clone()
+        })
+        .collect();
+    Some(endpoints.into_iter().take(MAX_STORED_PEERS).collect())
+}
+
+/// The addresses to which a member's etcd has peer connections. Those stay open after its certificates
+/// have expired, when no client can get the member list.
+async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
+    let config = &visit.node.installation.as_ref()?.config;
+    let own = Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
+    let port = format!(":{}", own.port);
+    let command = ["ss", "-Htnp", "state", "established", "dport", "=", &port];
+    let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let lines = text.lines().filter(|line| line.contains("((\"etcd\","));
+    let peers = lines.filter_map(|line| line.split_whitespace().nth(3)?.parse().ok());
+    Some(
+        peers
+            .map(|peer: SocketAddr| peer.ip().to_canonical().to_string())
+            .collect(),
+    )
+}
+
+/// Without Kubernetes, a node is called by its host name, as the kubelet does by default, unless
+/// that could also mean another node.
+fn use_host_names(visits: &mut [NodeVisit]) {
+    let claims = |name: &str| {
+        visits
+            .iter()
+            .filter(|visit| visit.host_name == name || visit.node.is_called(name))
+            .count()
+    };
+    let is_unique: Vec<bool> = visits
+        .iter()
+        .map(|visit| !visit.host_name.is_empty() && claims(&visit.host_name) == 1)
+        .collect();
+    for (visit, _) in visits
+        .iter_mut()
+        .zip(is_unique)
+        .filter(|(_, is_unique)| *is_unique)
+    {
+        visit.node.names.push(visit.host_name.clone());
+        for process in visit
+            .survey
+            .iter_mut()
+            .flat_map(|survey| &mut survey.processes)
+        {
+            process.node.get_or_insert_with(|| visit.host_name.clone());
+        }
+    }
+}
+
+fn nodes_of(visits: &[NodeVisit]) -> Vec<DiscoveredNode> {
+    visits.iter().map(|visit| visit.node.clone()).collect()
+}
+
+/// The plain destinations, and a pattern's for every known node that has none of its own.
+fn targets(args: &[SshArg], known: &[(String, String)]) -> Result<Vec<SshTarget>, String> {
+    let mut targets: Vec<SshTarget> = Vec::new();
+    for arg in args.iter().filter(|arg| !arg.is_pattern()) {
+        let destination = arg.expand("", "")?;
+        if targets
+            .iter()
+            .all(|target| target.destination != destination)
+        {
+            targets.push(SshTarget {
+                destination,
+                node_name: arg.node.clone(),
+                address: None,
+            });
+        }
+    }
+    for (name, address) in known {
+        let own = targets.iter_mut().find(|target| {
+            let own_name = target
+                .node_name
+                .as_ref()
+                .unwrap_or(&target.destination.host);
+            own_name == name || target.destination.host == *address
+        });
+        if let Some(own) = own {
+            (own.node_name, own.address) = (Some(name.clone()), Some(address.clone()));
+        } else if let Some(pattern) = pattern_for(args, name) {
+            targets.push(SshTarget {
+                destination: pattern.expand(name, address)?,
+                node_name: Some(name.clone()),
+                address: Some(address.clone()),
+            });
+        }
+    }
+    Ok(targets)
+}
+
+fn pattern_for<'a>(args: &'a [SshArg], node: &str) -> Option<&'a SshArg> {
+    let find = |name| {
+        args.iter()
+            .find(|arg| arg.is_pattern() && arg.node.as_deref() == name)
+    };
+    find(Some(node)).or_else(|| find(None))
+}
+
+fn invalid(why: String) -> ShownError {
+    ShownError::usage(format!("cannot build the ssh destination of a node: {why}"))
+        .hinted("name each node with `--ssh NODE=USER@HOST`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_destination_for_one_node_overrides_the_pattern() {
+        let args = [
+            "me@{address}",
+            "b=root@gate:2202",
+            "c=core@{node}",
+            "you@10.0.0.4",
+        ];
+        let args = args.map(|arg| arg.parse().unwrap());
+        let known = [("a", 1), ("b", 2), ("c", 3), ("d", 4)];
+        let known = known.map(|(name, host)| (name.to_owned(), format!("10.0.0.{host}")));
+        let found: Vec<String> = targets(&args, &known)
+            .unwrap()
+            .into_iter()
+            .map(|target| format!("{} {}", target.node_name.unwrap(), target.destination))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                "b ssh://root@gate:2202",
+                "d ssh://you@10.0.0.4",
+                "a ssh://me@10.0.0.1",
+                "c ssh://core@c"
+            ]
+        );
+    }
+}

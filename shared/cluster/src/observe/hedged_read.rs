@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use diagnosis::model::ProbeErrorKind;
+use etcd_api::EtcdError;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// A healthy linearizable read takes milliseconds: after this long another is sent beside it.
+pub const PATIENCE: Duration = Duration::from_millis(1500);
+
+/// Between an answer without a leader and the next read.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Asks until there is an answer, for `total` at most; tells it with the time that it took.
+///
+/// A read that was on its way to a leader that died is lost, and the next one finds the new leader:
+/// so another is sent where one is late. None is given up before all time is over, for a slow
+/// cluster's late answer is an answer.
+pub(crate) async fn first_answer<T, F>(
+    total: Duration,
+    patience: Duration,
+    ask: impl Fn(Duration) -> F,
+) -> Result<(T, Duration), EtcdError>
+where
+    F: Future<Output = Result<T, EtcdError>>,
+{
+    let end = Instant::now() + total;
+    let send = || {
+        let began = Instant::now();
+        let answer = ask(end.saturating_duration_since(began));
+        async move { (answer.await, began.elapsed()) }
+    };
+    let mut asked = FuturesUnordered::new();
+    asked.push(send());
+    let mut next = Instant::now() + patience;
+    loop {
+        let error = tokio::select! {
+            Some((answer, took)) = asked.next() => match answer {
+                Ok(answer) => return Ok((answer, took)),
+                Err(error) => error,
+            },
+            () = sleep_until(next), if next < end => {
+                asked.push(send());
+                next = Instant::now() + patience;
+                continue;
+            }
+        };
+        let may_change = matches!(
+            error.class(),
+            ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
+        );
+        if !may_change || Instant::now() + PAUSE >= end {
+            return Err(after(total, error));
+        }
+        if asked.is_empty() {
+            sleep(PAUSE).await;
+            asked.push(send());
+        }
+    }
+}
+
+/// The last read had less time than all of them together.
+fn after(total: Duration, error: EtcdError) -> EtcdError {
+    match error {
+        EtcdError::NoAnswer { endpoint, call, .. } => EtcdError::NoAnswer {
+            endpoint,
+            call,
+            timeout: total,
+        },
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    fn silence(timeout: Duration) -> EtcdError {
+        EtcdError::NoAnswer {
+            endpoint: "e".to_owned(),
+            call: "a linearizable read".to_owned(),
+            timeout,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_late_answer_counts() {
+        let slow = |left| async move {
+            tokio::time::timeout(left, sleep(MS * 120))
+                .await
+                .map_err(|_| silence(left))
+        };
+        assert!(first_answer(MS * 2000, MS * 20, slow).await.is_ok());
+        let error = first_answer(MS * 60, MS * 20, slow).await.unwrap_err();
+        assert!(error.to_string().contains("0.1 s"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_lost_read_does_not_hold_up_the_next() {
+        let sent = Cell::new(0);
+        let answer = first_answer(MS * 5000, MS * 20, |_| {
+            sent.set(sent.get() + 1);
+            let is_lost = sent.get() == 1;
+            async move {
+                if is_lost {
+                    std::future::pending::<()>().await;
+                }
+                Ok(())
+            }
+        });
+        let (_, took) = answer.await.unwrap();
+        assert!(took < MS * 1000, "{took:?}");
+        assert_eq!(sent.get(), 2);
+    }
+}

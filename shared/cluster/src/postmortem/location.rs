@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use containers::docker::{Engine, EngineOptions, Environment, resolve};
+use db_report::{wal_identity, wal_identity_of};
+use diagnosis::model::{ProcessKind, ProcessObservation};
+use machine::Machine;
+use serde_json::Value;
+
+use super::candidate::Candidate;
+use super::mounts::{mounts, on_node};
+use crate::access::DiscoveredNodes;
+
+/// A WAL segment names its member within this many bytes.
+const WAL_HEAD_BYTES: u64 = 4096;
+/// Where an engine of this machine keeps what it knows of a container.
+const KEPT: &str = "/var/lib/docker/containers";
+
+/// Where a member's files can be read.
+pub(super) enum Place {
+    /// On this machine.
+    Here {
+        /// The data dir.
+        data_dir: PathBuf,
+        /// `--wal-dir`, where etcd was given one.
+        wal_dir: Option<PathBuf>,
+    },
+    /// On a node that is reached over ssh.
+    Remote {
+        machine: Arc<dyn Machine>,
+        wal: String,
+        data_dir: String,
+    },
+    /// In a container, by its engine.
+    Container {
+        /// The engine.
+        engine: Engine,
+        /// The container's id.
+        id: String,
+        /// The data dir as the container sees it.
+        data_dir: String,
+    },
+}
+
+/// Finds the files of a member; `None` where nobody tells a way.
+pub(super) async fn find(
+    candidate: &Candidate,
+    nodes: &DiscoveredNodes,
+    docker_context: Option<&str>,
+    deadline: Duration,
+) -> Option<Place> {
+    let process = &candidate.process;
+    let data_dir = absolute(process, "data-dir")?;
+    let wal_dir = absolute(process, "wal-dir");
+    if let Some(machine) = nodes.machine(&process.seen_on) {
+        let (mut data_dir, mut wal_dir) = (data_dir, wal_dir);
+        if process.kind == ProcessKind::DockerContainer {
+            let container = container_on(&machine, process.id.as_ref()?).await?;
+            let mounts = mounts(&container);
+            data_dir = on_node(&mounts, &data_dir)?;
+            wal_dir = wal_dir.and_then(|wal_dir| on_node(&mounts, &wal_dir));
+        }
+        // A process in a kind node has its own files at these paths, and the machine's may be another member's.
+        let wal = wal_dir
+            .clone()
+            .unwrap_or_else(|| format!("{data_dir}/member/wal"));
+        if let (Some(found), Some(own)) =
+            (wal_owner(machine.as_ref(), &wal).await, candidate.member)
+            && found != own.0
+        {
+            return None;
+        }
+        return Some(match machine.is_local() {
+            true => Place::Here {
+                data_dir: data_dir.into(),
+                wal_dir: wal_dir.map(PathBuf::from),
+            },
+            false => Place::Remote {
+                machine,
+                wal,
+                data_dir,
+            },
+        });
+    }
+    if process.kind != ProcessKind::DockerContainer {
+        return None;
+    }
+    let id = process.id.clone()?;
+    let engine = engine(process, docker_context, deadline)?;
+    if engine.host().starts_with("unix://") {
+        let container = engine.inspect_container(&id).await.ok()?;
+        let place = mounted(&container, &data_dir, wal_dir.as_deref());
+        // A socket may lead to another machine, where the same path is another member's.
+        if let Some(place) = place.filter(|place| place.is_of(candidate)) {
+            return Some(place);
+        }
+    }
+    Some(Place::Container {
+        engine,
+        id,
+        data_dir,
+    })
+}
+
+fn absolute(process: &ProcessObservation, flag: &str) -> Option<String> {
+    let path = process.config.get(flag)?;
+    path.starts_with('/').then(|| path.to_owned())
+}
+
+/// A container's definition, from Docker's files if the engine does not answer.
+async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
+    if let Some(engine) = machine.docker_engine().await
+        && let Ok(container) = engine
+            .with_deadline(Duration::from_secs(3))
+            .inspect_container(id)
+            .await
+    {
+        return Some(container);
+    }
+    let stored = machine
+        .read_text(&format!("{KEPT}/{id}/config.v2.json"))
+        .await;
+    serde_json::from_str(&stored.ok()?).ok()
+}
+
+/// The id of the member that wrote the WAL in this directory.
+async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
+    let names = machine.list(directory).await.ok()?;
+    let segment = names.iter().find(|name| name.ends_with(".wal"))?;
+    let head = machine
+        .read_range(&format!("{directory}/{segment}"), 0, WAL_HEAD_BYTES)
+        .await;
+    Some(wal_identity_of(&head.ok()?).ok()?.member_id)
+}
+
+fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<Place> {
+    let mounts = mounts(container);
+    Some(Place::Here {
+        data_dir: on_node(&mounts, data_dir)?.into(),
+        wal_dir: wal_dir
+            .and_then(|wal_dir| on_node(&mounts, wal_dir))
+            .map(PathBuf::from),
+    })
+}
+
+impl Place {
+    /// Whether the log that lies there is this member's own.
+    fn is_of(&self, candidate: &Candidate) -> bool {
+        let Self::Here { .. } = self else {
+            return true;
+        };
+        let own = candidate.member.map(|member| member.0);
+        own.is_some() && self.member() == own
+    }
+
+    /// The id of the member whose log lies there, as far as it can be read.
+    fn member(&self) -> Option<u64> {
+        let Self::Here { data_dir, wal_dir } = self else {
+            return None;
+        };
+        let in_data_dir = data_dir.join("member/wal");
+        let identity = wal_identity(wal_dir.as_ref().unwrap_or(&in_data_dir));
+        identity.ok().map(|identity| identity.member_id)
+    }
+}
+
+/// The engine that showed the process: by the context that was named, else by its address.
+fn engine(
+    process: &ProcessObservation,
+    docker_context: Option<&str>,
+    deadline: Duration,
+) -> Option<Engine> {
+    let by_context = docker_context.map(|name| EngineOptions {
+        context: Some(name.to_owned()),
+        ..EngineOptions::default()
+    });
+    let by_host = EngineOptions {
+        host: Some(process.seen_on.clone()),
+        ..EngineOptions::default()
+    };
+    let environment = Environment {
+        docker_host: None,
+        docker_context: None,
+        ..Environment::from_process()
+    };
+    by_context
+        .into_iter()
+        .chain([by_host])
+        .filter_map(|options| resolve(&options, &environment).ok())
+        .filter_map(|resolved| Engine::new(&resolved.endpoint).ok())
+        .find(|engine| engine.host() == process.seen_on)
+        .map(|engine| engine.with_deadline(deadline))
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::EtcdConfig;
+
+/// The same by the container's environment.
+///
+/// RKE1 sets `ETCDCTL_*`; kubeadm keeps a `healthcheck-client` pair beside the server's; RKE2 has a
+/// fixed folder; a peer certificate carries both usages everywhere; the server's own often does.
+pub fn certificate_paths(
+    env: impl Fn(&str) -> Option<String>,
+    config: &EtcdConfig,
+) -> Vec<[String; 3]> {
+    let mut found = Vec::new();
+    let config_ca = config.get("trusted-ca-file").map(str::to_owned);
+    let ca = env("ETCDCTL_CACERT")
+        .or_else(|| env("ETCDCTL_CA_FILE"))
+        .or_else(|| config_ca.clone());
+    let cert = env("ETCDCTL_CERT").or_else(|| env("ETCDCTL_CERT_FILE"));
+    let key = env("ETCDCTL_KEY").or_else(|| env("ETCDCTL_KEY_FILE"));
+    if let (Some(ca), Some(cert), Some(key)) = (ca.clone(), cert, key) {
+        found.push([ca, cert, key]);
+    }
+    if let Some(folder) = config
+        .config_file
+        .as_deref()
+        .and_then(|file| file.strip_suffix("/db/etcd/config"))
+    {
+        let file = |name: &str| format!("{folder}/tls/etcd/{name}");
+        // RKE2 mounts only the second kind into its pods.
+        for pair in ["server-client", "client"] {
+            found.push([
+                file("server-ca.crt"),
+                file(&format!("{pair}.crt")),
+                file(&format!("{pair}.key")),
+            ]);
+        }
+    }
+    let Some(ca) = config_ca.or(ca) else {
+        return found;
+    };
+    if let Some((folder, _)) = config
+        .get("cert-file")
+        .and_then(|file| file.rsplit_once('/'))
+        && folder.ends_with("/etcd")
+    {
+        let file = |name: &str| format!("{folder}/{name}");
+        found.push([
+            ca.clone(),
+            file("healthcheck-client.crt"),
+            file("healthcheck-client.key"),
+        ]);
+    }
+    for (cert, key) in [
+        ("peer-cert-file", "peer-key-file"),
+        ("cert-file", "key-file"),
+    ] {
+        if let (Some(cert), Some(key)) = (config.get(cert), config.get(key)) {
+            found.push([ca.clone(), cert.to_owned(), key.to_owned()]);
+        }
+    }
+    found
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Interprets an etcd server's configuration: its file, endpoints, certificates and cluster.
+
+mod certificates;
+mod endpoints;
+mod file;
+mod same_cluster;
+
+pub use certificates::certificate_paths;
+pub use endpoints::endpoints_of;
+pub use file::parse_config_file;
+pub use same_cluster::{may_be_one_cluster, of_one_cluster};

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+
+use diagnosis::model::EtcdConfig;
+
+use crate::Endpoint;
+
+/// Which of the etcd servers of one host are of the cluster that is meant, in their order.
+///
+/// Kubernetes' events may be kept in a second etcd on the same nodes (kubespray: client port 2381),
+/// and it may be well where the first one is not. `ports` are the client ports of the cluster that is
+/// meant, where they are known; else it is the one that is not for events, with the lowest port.
+pub fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
+    let rank = |config: &EtcdConfig| {
+        let own = client_ports(config);
+        let is_meant = own.iter().any(|port| ports.contains(port));
+        (!is_meant, is_for_events(config), own.first().copied())
+    };
+    let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
+        return Vec::new();
+    };
+    // The other one is gone from this host.
+    let is_events_alone = matches!(rank(main), (true, true, _));
+    configs
+        .iter()
+        .map(|config| !is_events_alone && may_be_one_cluster(main, config))
+        .collect()
+}
+
+/// Whether two servers of one host can be of the same cluster, as far as their settings tell.
+pub fn may_be_one_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
+    // A stranger that has opened the member's own files must not be lost sight of either.
+    let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
+    if is_shared("name") || is_shared("data-dir") {
+        return true;
+    }
+    // Who joins later has the earlier ones' peer URLs in his list.
+    let peers = (peers(one), peers(other));
+    if !peers.0.is_empty() && !peers.1.is_empty() {
+        return !peers.0.is_disjoint(&peers.1);
+    }
+    let ports = (client_ports(one), client_ports(other));
+    ports.0.is_empty() || ports.1.is_empty() || !ports.0.is_disjoint(&ports.1)
+}
+
+/// By what kubespray calls it (roles/etcd/templates/etcd-events.env.j2).
+fn is_for_events(config: &EtcdConfig) -> bool {
+    let ends = |flag: &str, with: &str| config.get(flag).is_some_and(|value| value.ends_with(with));
+    config.get("initial-cluster-token") == Some("k8s_events_etcd")
+        || ends("name", "-events")
+        || ends("data-dir", "etcd-events")
+}
+
+fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
+    let urls = ["advertise-client-urls", "listen-client-urls"].map(|flag| config.get(flag));
+    let urls = urls.into_iter().flatten().flat_map(|urls| urls.split(','));
+    urls.filter_map(|url| Endpoint::parse(url, false).ok())
+        .map(|endpoint| endpoint.port)
+        .collect()
+}
+
+fn peers(config: &EtcdConfig) -> BTreeSet<String> {
+    let of_list = config.get("initial-cluster").unwrap_or_default();
+    let of_list = of_list.split(',').filter_map(|pair| pair.split_once('='));
+    let own = config
+        .get("initial-advertise-peer-urls")
+        .unwrap_or_default();
+    of_list
+        .map(|(_, url)| url)
+        .chain(own.split(','))
+        .filter_map(|url| Endpoint::parse(url, false).ok())
+        .map(|endpoint| endpoint.authority())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(name: &str, client: u16, peer: u16, hosts: &[&str]) -> EtcdConfig {
+        let list = hosts.iter().map(|host| format!("x=https://{host}:{peer}"));
+        let words = [
+            format!("--name={name}"),
+            format!("--listen-client-urls=https://{}:{client}", hosts[0]),
+            format!("--initial-advertise-peer-urls=https://{}:{peer}", hosts[0]),
+            format!("--initial-cluster={}", list.collect::<Vec<_>>().join(",")),
+        ];
+        EtcdConfig::from_command(words.iter().map(String::as_str), [])
+    }
+
+    #[test]
+    fn an_etcd_for_events_is_another_cluster() {
+        let main = config("etcd1", 2379, 2380, &["10.0.0.1", "10.0.0.2"]);
+        let events = config("etcd1-events", 2381, 2382, &["10.0.0.1", "10.0.0.2"]);
+        // Made known by hand, without any word of events, on a lower port.
+        let other = config("net", 2369, 2370, &["10.0.0.1"]);
+        let no_flags = EtcdConfig::default();
+        let with_data = |config: &EtcdConfig| {
+            let mut config = config.clone();
+            config
+                .flags
+                .insert("data-dir".to_owned(), "/var/lib/etcd".to_owned());
+            config
+        };
+        let (own_files, stranger) = (with_data(&main), with_data(&other));
+        type Case<'a> = (&'a [&'a EtcdConfig], &'a [u16], &'a [bool]);
+        let cases: [Case<'_>; 8] = [
+            (&[&events, &main], &[], &[false, true]),
+            (&[&events, &main], &[2381], &[true, false]),
+            (&[&events], &[], &[false]),
+            (&[&events], &[2381], &[true]),
+            (&[&main], &[443], &[true]),
+            (&[&other, &main], &[2379], &[false, true]),
+            (&[&main, &no_flags], &[], &[true, true]),
+            (&[&stranger, &own_files], &[2379], &[true, true]),
+        ];
+        for (configs, ports, want) in cases {
+            assert_eq!(
+                of_one_cluster(configs, ports),
+                want,
+                "{configs:?} {ports:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn several_members_on_one_host_stay_together() {
+        let hosts = ["127.0.0.1", "127.0.0.1"];
+        let one = config("infra1", 2379, 12380, &hosts);
+        let mut two = config("infra2", 22379, 22380, &hosts);
+        let list = "infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380";
+        two.flags
+            .insert("initial-cluster".to_owned(), list.to_owned());
+        assert_eq!(of_one_cluster(&[&one, &two], &[]), [true, true]);
+    }
+}

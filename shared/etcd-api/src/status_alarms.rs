@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{Alarm, AlarmKind, MemberId, Status, Version};
+
+/// The first release whose status names the alarms.
+const SINCE: (u32, u32) = (3, 4);
+
+/// The alarms that a status names; `None` where this release's status does not, or says it in a
+/// way that is not known: then they have to be asked for.
+///
+/// From 3.4 on a status lists every alarm among its errors, as the text of an `AlarmMember`
+/// (`maintenanceServer.Status` in etcd's v3rpc/maintenance.go), from what the member holds itself.
+/// The alarm call goes through raft instead: it costs an entry in every member's log, and without
+/// a quorum there is no answer.
+pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
+    let version: Version = status.version.parse().ok()?;
+    if (version.major, version.minor) < SINCE {
+        return None;
+    }
+    let named = status.errors.iter().filter(|text| text.contains("alarm:"));
+    named.map(|text| alarm(text)).collect()
+}
+
+/// From `memberID:10501334649042878790 alarm:NOSPACE `.
+fn alarm(text: &str) -> Option<Alarm> {
+    let field = |name: &str| {
+        text.split_whitespace()
+            .find_map(|word| word.strip_prefix(name))
+    };
+    let kind = match field("alarm:")? {
+        "NOSPACE" => AlarmKind::NoSpace,
+        "CORRUPT" => AlarmKind::Corrupt,
+        _ => return None,
+    };
+    let member_id = MemberId(field("memberID:")?.parse().ok()?);
+    Some(Alarm { member_id, kind })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(version: &str, errors: &[&str]) -> Status {
+        Status {
+            version: version.to_owned(),
+            errors: errors.iter().map(|text| (*text).to_owned()).collect(),
+            ..Status::default()
+        }
+    }
+
+    #[test]
+    fn a_status_without_an_alarm_says_that_there_is_none() {
+        let leaderless = status("3.4.23", &["etcdserver: no leader"]);
+        assert_eq!(alarms_of(&leaderless), Some(vec![]));
+    }
+
+    #[test]
+    fn every_alarm_is_read_with_its_member() {
+        let seen = status(
+            "3.5.16",
+            &[
+                "memberID:10501334649042878790 alarm:NOSPACE ",
+                "etcdserver: no leader",
+                "memberID:3 alarm:CORRUPT ",
+            ],
+        );
+        let alarm = |id, kind| Alarm {
+            member_id: MemberId(id),
+            kind,
+        };
+        let wanted = vec![
+            alarm(10_501_334_649_042_878_790, AlarmKind::NoSpace),
+            alarm(3, AlarmKind::Corrupt),
+        ];
+        assert_eq!(alarms_of(&seen), Some(wanted));
+    }
+
+    #[test]
+    fn an_old_release_and_an_unknown_alarm_have_to_be_asked_for() {
+        assert_eq!(alarms_of(&status("3.3.27", &[])), None);
+        assert_eq!(alarms_of(&status("", &[])), None);
+        let new = status("3.7.0", &["memberID:3 alarm:TOOHOT "]);
+        assert_eq!(alarms_of(&new), None);
+    }
+}

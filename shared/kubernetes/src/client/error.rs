@@ -1,0 +1,366 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::error::Error;
+
+use base::error::{Explain, Kind};
+use kube::client::{AuthError, UpgradeConnectionError};
+use kube::config::KubeconfigError;
+
+/// Everything that can go wrong while talking to the Kubernetes API, translated once.
+#[derive(Debug, thiserror::Error)]
+pub enum KubeError {
+    /// The kubeconfig names no such context.
+    #[error("the kubeconfig has no context named \"{name}\"")]
+    UnknownContext {
+        /// What was asked for.
+        name: String,
+        /// What there is.
+        known: Vec<String>,
+    },
+    /// The kubeconfig has no current context.
+    #[error("the kubeconfig has no current context")]
+    NoCurrentContext {
+        /// What there is.
+        known: Vec<String>,
+    },
+    /// The kubeconfig cannot be read or understood.
+    #[error("the kubeconfig {file} cannot be used: {why}")]
+    Kubeconfig {
+        /// The file or list of files.
+        file: String,
+        /// Why.
+        why: String,
+    },
+    /// There is no kubeconfig at all.
+    #[error("no kubeconfig or in-cluster credentials were found")]
+    NoKubeconfig,
+    /// The kubeconfig's user has no credentials.
+    #[error("no credentials for the API server {server}: {why}")]
+    NoCredentials {
+        /// The server's address.
+        server: String,
+        /// Why; never what a program or a file said of a token.
+        why: String,
+    },
+    /// The API server does not answer.
+    #[error("the API server {server} is unreachable: {why}")]
+    Unreachable {
+        /// Its address.
+        server: String,
+        /// Why.
+        why: String,
+    },
+    /// The API server answers, and says no.
+    #[error(
+        "the API server {server} rejected the request for {what} with {code} {reason}: {message}"
+    )]
+    Answered {
+        /// Its address.
+        server: String,
+        /// What was asked.
+        what: String,
+        /// HTTP status.
+        code: u16,
+        /// Its reason, such as "Forbidden".
+        reason: String,
+        /// Its message.
+        message: String,
+    },
+    /// It lives, and its own etcd does not answer it.
+    #[error("the API server {server} is running, but cannot reach etcd")]
+    NoEtcd {
+        /// Its address.
+        server: String,
+    },
+    /// A cloud provider runs etcd, so there is nothing to check.
+    #[error("the control plane is managed by {provider}")]
+    Managed {
+        /// Its name, such as "Amazon EKS".
+        provider: &'static str,
+    },
+    /// It did not end in time.
+    #[error("the API server {server} did not finish {what} within {seconds} s")]
+    TimedOut {
+        /// Its address.
+        server: String,
+        /// What was asked.
+        what: String,
+        /// The time allowed.
+        seconds: u64,
+    },
+    /// Anything else.
+    #[error("the request to the API server {server} for {what} failed: {why}")]
+    Other {
+        /// Its address.
+        server: String,
+        /// What was asked.
+        what: String,
+        /// Why.
+        why: String,
+    },
+}
+
+impl KubeError {
+    /// The [`Explain::id`] of [`Self::Managed`].
+    pub const MANAGED: &str = "managed";
+
+    /// From a failed kubeconfig.
+    pub(crate) fn from_kubeconfig(file: &str, error: &KubeconfigError) -> Self {
+        let why = match error {
+            // The parser's own text shows the lines around the fault, hence tokens and keys.
+            KubeconfigError::Parse(error) => match error.location() {
+                Some(at) => format!("line {} is not valid", at.line()),
+                None => "it is not a kubeconfig".to_owned(),
+            },
+            _ => innermost(error),
+        };
+        Self::Kubeconfig {
+            file: file.to_owned(),
+            why,
+        }
+    }
+
+    /// From a failed request for `what`.
+    pub(crate) fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
+        let server = server.to_owned();
+        let what = what.to_owned();
+        if let Some(error) = auth_error(error) {
+            let why = no_credentials(error);
+            return Self::NoCredentials { server, why };
+        }
+        match error {
+            kube::Error::Api(status) => Self::Answered {
+                server,
+                what,
+                code: status.code,
+                reason: status.reason.clone(),
+                message: status.message.clone(),
+            },
+            kube::Error::Service(_) | kube::Error::HyperError(_) => Self::Unreachable {
+                server,
+                why: innermost(error),
+            },
+            // An exec or a port-forward that is refused: the answer's text is not told.
+            kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => {
+                Self::Answered {
+                    server,
+                    what,
+                    code: status.as_u16(),
+                    reason: status.canonical_reason().unwrap_or_default().to_owned(),
+                    message: refused_upgrade(status.as_u16()).to_owned(),
+                }
+            }
+            // The proxy's URL may hold a password.
+            kube::Error::ProxyProtocolUnsupported { proxy_url }
+            | kube::Error::ProxyProtocolDisabled { proxy_url, .. } => Self::Other {
+                server,
+                what,
+                why: format!(
+                    "the proxy scheme {}:// is not supported",
+                    proxy_url.scheme_str().unwrap_or_default()
+                ),
+            },
+            _ => Self::Other {
+                server,
+                what,
+                why: innermost(error),
+            },
+        }
+    }
+}
+
+/// A failed login, also one in the middle of the work, when a token has run out.
+fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
+    let mut next = Some(error);
+    while let Some(error) = next {
+        if let Some(found) = error.downcast_ref() {
+            return Some(found);
+        }
+        next = error.source();
+    }
+    None
+}
+
+/// What messages call an exec plugin.
+pub(super) const PLUGIN: &str = "the credential plugin";
+
+/// How a plugin failed, with the last line of its stderr. Its stdout may hold a token.
+pub(super) fn exit_reason(output: &std::process::Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let last = stderr.lines().rfind(|line| !line.trim().is_empty());
+    let last = last.map(|line| format!(": {}", line.trim()));
+    format!("failed with {}{}", output.status, last.unwrap_or_default())
+}
+
+/// kube's own text repeats the plugin's command, variables and output, all of which can be secret.
+fn no_credentials(error: &AuthError) -> String {
+    match error {
+        AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),
+        AuthError::AuthExecRun { out, .. } => format!("{PLUGIN} {}", exit_reason(out)),
+        AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
+            format!("{PLUGIN} returned no credentials")
+        }
+        other => other.to_string(),
+    }
+}
+
+/// What the status of a refused exec or port-forward stands for.
+fn refused_upgrade(code: u16) -> &'static str {
+    match code {
+        401 => "not logged in",
+        403 => "permission denied",
+        404 => "there is no such pod",
+        400 => "the container is not running or does not exist",
+        500 => "the kubelet rejected the request or is not responding",
+        502..=504 => "the node's kubelet is unreachable",
+        _ => "refused",
+    }
+}
+
+/// The innermost cause: the outer texts of kube only repeat it.
+fn innermost(error: &(dyn Error + 'static)) -> String {
+    let mut last = error;
+    while let Some(inner) = last.source() {
+        last = inner;
+    }
+    let text = last.to_string();
+    if text.contains("close_notify")
+        || text == "tls handshake eof"
+        || text == "connection closed before message completed"
+    {
+        return "the connection was closed immediately, possibly by a load balancer with no healthy backend"
+            .to_owned();
+    }
+    // rustls and others end some texts with a link to their own manual.
+    text.split(": https://docs.rs/")
+        .next()
+        .unwrap_or(&text)
+        .to_owned()
+}
+
+impl KubeError {
+    /// Whether the API server is there and turned the request down.
+    pub fn says_no(&self) -> bool {
+        matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
+            || matches!(self, Self::Managed { .. })
+    }
+
+    /// Whether it is the answer to a question about readiness that names etcd among the checks that failed
+    /// (`[-]etcd failed: reason withheld`; `etcd-readiness` from 1.26).
+    pub(crate) fn blames_etcd(&self) -> bool {
+        matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
+    }
+
+    /// Whether a load balancer or an election of etcd's explains it, so that another try helps.
+    pub fn is_passing(&self) -> bool {
+        match self {
+            // A certificate that does not fit will not fit in a moment either.
+            Self::Unreachable { why, .. } => !why.contains("certificate"),
+            // A server that has just started has not heard of the roles that its bindings name.
+            Self::Answered {
+                code: 403, message, ..
+            } => message.contains("RBAC: ") && message.contains(" not found"),
+            Self::Answered { code, .. } => matches!(code, 429 | 500 | 502 | 503 | 504),
+            Self::NoEtcd { .. } => true,
+            _ => false,
+        }
+    }
+}
+
+impl Explain for KubeError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::UnknownContext { .. }
+            | Self::NoCurrentContext { .. }
+            | Self::Kubeconfig { .. }
+            | Self::NoKubeconfig => Kind::Usage,
+            _ => Kind::Unknown,
+        }
+    }
+
+    fn id(&self) -> Option<&'static str> {
+        match self {
+            Self::Managed { .. } => Some(Self::MANAGED),
+            Self::NoCredentials { .. } | Self::Answered { code: 401, .. } => Some("login-required"),
+            Self::Answered { code: 403, .. } => Some("api-forbidden"),
+            Self::Unreachable { .. } | Self::TimedOut { .. } => Some("api-unreachable"),
+            Self::NoEtcd { .. } => Some("api-without-etcd"),
+            _ => None,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::UnknownContext { known, .. } | Self::NoCurrentContext { known } => {
+                Some(if known.is_empty() {
+                    "it has no contexts; specify another file with `--kubeconfig FILE`"
+                        .to_owned()
+                } else {
+                    format!(
+                        "its contexts are {}; choose one with `--context NAME`",
+                        known.join(", ")
+                    )
+                })
+            }
+            Self::Kubeconfig { .. } => Some("specify a valid kubeconfig with `--kubeconfig FILE`".to_owned()),
+            Self::NoKubeconfig => Some("specify one with `--kubeconfig FILE`, or connect to etcd directly with `--endpoints`".to_owned()),
+            Self::NoCredentials { .. } => Some("log in so that `kubectl get nodes` works, or choose another user with `--kube-user`".to_owned()),
+            Self::Answered { code: 401, .. } => Some(
+                "your credentials may have expired. Log in again, or choose another user with \
+                 `--kube-user`. If the cluster's certificates have expired, `--ssh USER@ADDRESS` for a \
+                 control-plane node prints how to renew them"
+                    .to_owned(),
+            ),
+            Self::Answered { code: 403, .. } => Some("print the permissions that each access method needs:\n  kubectl etcd-health --rbac".to_owned()),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn only_a_failed_check_blames_etcd() {
+        let answered = |message: &str| KubeError::Answered {
+            server: "https://a".to_owned(),
+            what: "its readiness".to_owned(),
+            code: 500,
+            reason: String::new(),
+            message: message.to_owned(),
+        };
+        let lines = "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed";
+        assert!(answered(lines).blames_etcd());
+        assert!(!answered("[+]etcd ok\n[-]poststarthook/x failed").blames_etcd());
+    }
+
+    #[test]
+    fn a_failed_login_repeats_no_secret() {
+        let mut command = Command::new("sh");
+        command.args([
+            "-c",
+            "echo token-1; echo expired >&2; exit 3",
+            "--secret=two",
+        ]);
+        command.env("SECRET", "three");
+        let error = AuthError::AuthExecRun {
+            cmd: format!("{command:?}"),
+            out: Box::new(command.output().unwrap()),
+        };
+        let boxed: Box<dyn Error + Send + Sync> = Box::new(error);
+        let error = KubeError::from_request("https://a", "the nodes", &kube::Error::Service(boxed));
+        assert!(
+            matches!(error, KubeError::NoCredentials { .. }),
+            "{error:?}"
+        );
+        assert!(!error.is_passing());
+        let shown = format!("{error} {error:?}");
+        assert!(shown.contains("exit status: 3: expired"), "{shown}");
+        for secret in ["token-1", "two", "three"] {
+            assert!(!shown.contains(secret), "{shown}");
+        }
+    }
+}

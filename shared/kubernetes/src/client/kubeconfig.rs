@@ -1,0 +1,361 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kube::Config;
+use kube::config::{
+    AuthInfo, Cluster, ExecAuthCluster, Kubeconfig, KubeconfigError, NamedAuthInfo,
+};
+use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
+
+use super::proxy::proxy_to;
+use crate::{KubeError, Selection};
+
+/// The kubeconfig of a run that checks many contexts. It is parsed once, because parsing it for each
+/// context would take quadratic time.
+#[derive(Clone)]
+pub struct Fleet(Arc<Kubeconfig>);
+
+impl Fleet {
+    /// Reads this file, or else the files that kubectl would read.
+    pub fn load(kubeconfig: Option<PathBuf>) -> Result<Self, KubeError> {
+        let selection = Selection {
+            kubeconfig,
+            ..Selection::default()
+        };
+        let kubeconfig = read(&selection)?.ok_or_else(|| missing(file_name(&selection)))?;
+        Ok(Self(Arc::new(kubeconfig)))
+    }
+
+    /// The names of its contexts.
+    pub fn context_names(&self) -> BTreeSet<String> {
+        self.0
+            .contexts
+            .iter()
+            .map(|context| context.name.clone())
+            .collect()
+    }
+}
+
+// A kubeconfig holds credentials.
+impl std::fmt::Debug for Fleet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Fleet").finish_non_exhaustive()
+    }
+}
+
+/// The kubeconfig context that is meant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CurrentContext {
+    /// Its name.
+    pub name: String,
+    /// What tells its cluster from every other. The name does not: each cluster of kubeadm is
+    /// `kubernetes-admin@kubernetes`, and many an API server is `https://10.0.0.1:6443`. No secret.
+    pub fingerprint: String,
+}
+
+/// The current context (or the one asked for), without touching the network.
+/// `None` where there is no kubeconfig; an error where the one asked for does not exist.
+pub fn current_context(selection: &Selection) -> Result<Option<CurrentContext>, KubeError> {
+    let chosen = Chosen::read(selection)?;
+    Ok(chosen.map(|chosen| CurrentContext {
+        fingerprint: chosen.fingerprint(),
+        name: chosen.name,
+    }))
+}
+
+/// The names of all contexts; none where there is no kubeconfig.
+pub fn context_names(selection: &Selection) -> Result<Vec<String>, KubeError> {
+    let contexts = read(selection)?.map(|kubeconfig| kubeconfig.contexts);
+    Ok(contexts
+        .unwrap_or_default()
+        .into_iter()
+        .map(|context| context.name)
+        .collect())
+}
+
+/// Whether the chosen context's user can be used without a program that might ask a person.
+pub(crate) fn asks_nobody(selection: &Selection) -> bool {
+    match Chosen::read(selection) {
+        Ok(Some(chosen)) => chosen.user.exec.is_none() && chosen.user.auth_provider.is_none(),
+        // A pod's own account asks nobody.
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
+/// What is meant of a kubeconfig.
+pub(super) struct Chosen {
+    /// The context's name.
+    pub name: String,
+    cluster: Cluster,
+    pub user: AuthInfo,
+    /// The files, for messages.
+    files: String,
+}
+
+impl Chosen {
+    /// `None` where there is no kubeconfig.
+    pub fn read(selection: &Selection) -> Result<Option<Self>, KubeError> {
+        let kubeconfig = match &selection.fleet {
+            Some(Fleet(parsed)) => Some(Arc::clone(parsed)),
+            None => read(selection)?.map(Arc::new),
+        };
+        let Some(kubeconfig) = kubeconfig else {
+            return Ok(None);
+        };
+        let name = chosen(&kubeconfig, selection)?;
+        let files = file_name(selection);
+        let unusable = |why: String| KubeError::Kubeconfig {
+            file: files.clone(),
+            why,
+        };
+        let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
+        let context = context.and_then(|named| named.context).unwrap_or_default();
+        let cluster = selection.cluster.as_ref().unwrap_or(&context.cluster);
+        let found = kubeconfig
+            .clusters
+            .iter()
+            .find(|c| c.name == *cluster)
+            .cloned();
+        let found = found
+            .and_then(|named| named.cluster)
+            .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
+        let is_user = |user: &&NamedAuthInfo| match (&selection.user, &context.user) {
+            (Some(name), _) | (None, Some(name)) => user.name == *name,
+            (None, None) => false,
+        };
+        let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
+        if let (Some(name), None) = (&selection.user, &user) {
+            return Err(unusable(format!("it has no user named \"{name}\"")));
+        }
+        Ok(Some(Self {
+            name,
+            cluster: found,
+            user: user.and_then(|named| named.auth_info).unwrap_or_default(),
+            files,
+        }))
+    }
+
+    fn fingerprint(&self) -> String {
+        let known = ExecAuthCluster::try_from(&self.cluster).ok();
+        let tls = TlsMaterial {
+            ca: known.and_then(|known| ca_of(known, &self.files)),
+            ..TlsMaterial::default()
+        };
+        let ca = tls.ca_fingerprint();
+        let cluster = &self.cluster;
+        let parts = [
+            Some(&self.name),
+            cluster.server.as_ref(),
+            cluster.tls_server_name.as_ref(),
+            // The same private address leads elsewhere.
+            cluster.proxy_url.as_ref(),
+            ca.as_ref(),
+        ];
+        fingerprint(&parts.map(|part| part.map(String::as_bytes).unwrap_or_default()))
+    }
+
+    /// The client's configuration. (kube's own takes `NO_PROXY` for a list of proxies.)
+    pub fn config(self) -> Result<Config, KubeError> {
+        let file = self.files.clone();
+        let unusable = |why: String| KubeError::Kubeconfig {
+            file: file.clone(),
+            why,
+        };
+        let server = self.cluster.server.clone().unwrap_or_default();
+        let server = server.parse::<http::Uri>().map_err(|error| {
+            unusable(format!(
+                "the server address \"{server}\" is not valid: {error}"
+            ))
+        })?;
+        let known = ExecAuthCluster::try_from(&self.cluster)
+            .map_err(|error| KubeError::from_kubeconfig(&file, &error))?;
+        let variable = |name: &str| std::env::var(name).ok();
+        let proxy = proxy_to(&server, self.cluster.proxy_url.as_deref(), variable)
+            .map_err(|place| unusable(format!("{place} is not a valid proxy URL")))?;
+        let mut config = Config::new(server);
+        config.proxy_url = proxy;
+        config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
+        config.disable_compression = self.cluster.disable_compression.unwrap_or(false);
+        config
+            .tls_server_name
+            .clone_from(&self.cluster.tls_server_name);
+        config.auth_info = self.user;
+        if let Some(exec) = &mut config.auth_info.exec
+            && exec.provide_cluster_info
+        {
+            exec.cluster = Some(known.clone());
+        }
+        if let Some(ca) = ca_of(known, &file) {
+            let list = ca_certificates(&ca).map_err(|error| unusable(error.to_string()))?;
+            config.root_cert = Some(list.iter().map(|der| der.to_vec()).collect());
+        }
+        Ok(config)
+    }
+}
+
+fn ca_of(known: ExecAuthCluster, file: &str) -> Option<Pem> {
+    let text = known.certificate_authority_data?;
+    (!text.is_empty()).then(|| Pem {
+        origin: format!("the certificate authority of {file}"),
+        text,
+    })
+}
+
+fn file_name(selection: &Selection) -> String {
+    let file = selection.kubeconfig.as_ref();
+    file.map(|file| file.display().to_string())
+        .or_else(|| std::env::var("KUBECONFIG").ok())
+        .filter(|name| !name.is_empty())
+        .unwrap_or_else(|| "~/.kube/config".to_owned())
+}
+
+fn read(selection: &Selection) -> Result<Option<Kubeconfig>, KubeError> {
+    let file = file_name(selection);
+    let unusable = |error: KubeconfigError| KubeError::from_kubeconfig(&file, &error);
+    if let Some(path) = &selection.kubeconfig {
+        return Kubeconfig::read_from(path).map(Some).map_err(unusable);
+    }
+    let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
+    let Some(listed) = listed else {
+        return match Kubeconfig::read() {
+            // No file at its usual place is no error: kubectl works without one, too.
+            Err(KubeconfigError::FindPath) => Ok(None),
+            Err(error) if is_missing(&error) => Ok(None),
+            read => read.map(Some).map_err(unusable),
+        };
+    };
+    // Files of the list that are not there are passed over (client-go tools/clientcmd/loader.go).
+    let mut merged: Option<Kubeconfig> = None;
+    for path in std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()) {
+        let next = match Kubeconfig::read_from(path) {
+            Err(error) if is_missing(&error) => continue,
+            read => read.map_err(unusable)?,
+        };
+        merged = Some(match merged {
+            Some(before) => before.merge(next).map_err(unusable)?,
+            None => next,
+        });
+    }
+    merged.map(Some).ok_or_else(|| missing(file.clone()))
+}
+
+fn missing(file: String) -> KubeError {
+    KubeError::Kubeconfig {
+        file,
+        why: "there is no such file".to_owned(),
+    }
+}
+
+fn is_missing(error: &KubeconfigError) -> bool {
+    matches!(error, KubeconfigError::ReadConfig(why, _) if why.kind() == ErrorKind::NotFound)
+}
+
+fn chosen(kubeconfig: &Kubeconfig, selection: &Selection) -> Result<String, KubeError> {
+    let known = || kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
+    let current = kubeconfig
+        .current_context
+        .clone()
+        .filter(|name| !name.is_empty());
+    let Some(name) = selection.context.clone().or(current) else {
+        return Err(KubeError::NoCurrentContext { known: known() });
+    };
+    if kubeconfig.contexts.iter().any(|c| c.name == name) {
+        Ok(name)
+    } else {
+        Err(KubeError::UnknownContext {
+            name,
+            known: known(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn selection(folder: &Path, name: &str, text: &str) -> Selection {
+        let file = folder.join(name);
+        std::fs::write(&file, text).unwrap();
+        Selection {
+            kubeconfig: Some(file),
+            ..Selection::default()
+        }
+    }
+
+    /// What every kubeadm cluster's file looks like.
+    fn kubeconfig(server: &str, ca: &str) -> String {
+        format!(
+            "apiVersion: v1\nkind: Config\ncurrent-context: kubernetes-admin@kubernetes\n\
+             contexts:\n- name: kubernetes-admin@kubernetes\n  context: {{cluster: kubernetes, user: admin}}\n\
+             clusters:\n- name: kubernetes\n  cluster: {{server: '{server}', certificate-authority: {ca}}}\n\
+             users:\n- name: admin\n  user: {{token: hunter2}}\n"
+        )
+    }
+
+    #[test]
+    fn two_clusters_behind_one_name_are_told_apart() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, inside) in [("a.pem", "AAAA"), ("b.pem", "BBBB")] {
+            let pem = format!("-----BEGIN CERTIFICATE-----\n{inside}\n-----END CERTIFICATE-----\n");
+            std::fs::write(folder.path().join(name), pem).unwrap();
+        }
+        let of = |name: &str, server: &str, ca: &str| {
+            let selection = selection(folder.path(), name, &kubeconfig(server, ca));
+            current_context(&selection).unwrap().unwrap()
+        };
+        let one = of("one", "https://10.0.0.1:6443", "a.pem");
+        assert_eq!(one.name, "kubernetes-admin@kubernetes");
+        assert_eq!(one, of("copy", "https://10.0.0.1:6443", "a.pem"));
+        for other in [
+            of("other-ca", "https://10.0.0.1:6443", "b.pem"),
+            of("other-server", "https://10.0.0.2:6443", "a.pem"),
+        ] {
+            assert_eq!(one.name, other.name);
+            assert_ne!(one.fingerprint, other.fingerprint);
+        }
+    }
+
+    #[test]
+    fn a_broken_file_is_named_by_its_line_and_nothing_of_it_is_repeated() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = kubeconfig("https://10.0.0.1:6443", "a.pem").replace("{token: ", "{token: [");
+        let error = current_context(&selection(folder.path(), "broken", &text)).unwrap_err();
+        let shown = format!("{error} {error:?}");
+        assert!(!shown.contains("hunter2"), "{shown}");
+        assert!(
+            shown.contains("broken") && shown.contains("line "),
+            "{shown}"
+        );
+    }
+
+    #[test]
+    fn a_cluster_or_user_that_is_not_there_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let good = selection(
+            folder.path(),
+            "config",
+            &kubeconfig("https://10.0.0.1:6443", "a.pem"),
+        );
+        let wrong = [
+            Selection {
+                cluster: Some("staging".to_owned()),
+                ..good.clone()
+            },
+            Selection {
+                user: Some("staging".to_owned()),
+                ..good
+            },
+        ];
+        for selection in wrong {
+            let error = current_context(&selection).unwrap_err();
+            assert!(error.to_string().contains("\"staging\""), "{error}");
+        }
+    }
+}

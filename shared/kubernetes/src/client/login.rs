@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use kube::{Client, Config};
+
+use super::error::PLUGIN;
+use super::kubeconfig::Chosen;
+use super::{credential_plugin, kuberc, oidc};
+use crate::{Fleet, KubeError};
+
+/// Which cluster is meant: kubectl's flags.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// `--kubeconfig`.
+    pub kubeconfig: Option<PathBuf>,
+    /// Set when this context is one of many in the same run. A login then never uses the terminal, and
+    /// a managed control plane is reported as [`KubeError::Managed`].
+    pub fleet: Option<Fleet>,
+    /// `--context`.
+    pub context: Option<String>,
+    /// `--kube-cluster`.
+    pub cluster: Option<String>,
+    /// `--kube-user`.
+    pub user: Option<String>,
+    /// `--as`.
+    pub impersonate: Option<String>,
+    /// `--as-group`.
+    pub impersonate_groups: Vec<String>,
+    /// `--kube-insecure-skip-tls-verify`.
+    pub insecure: bool,
+    /// Time allowed for a connection.
+    pub connect_timeout: Option<Duration>,
+    /// Time allowed for a request; `None` = no limit.
+    pub request_timeout: Option<Duration>,
+}
+
+/// A chosen API server.
+#[derive(Clone)]
+pub struct KubeTarget {
+    /// Its address.
+    pub server: String,
+    /// The context it came from; `None` inside a pod.
+    pub context: Option<String>,
+    /// The client.
+    pub client: Client,
+    /// The same without a limit on how long an answer may take: an exec and a port-forward last as
+    /// long as they are used.
+    pub streams: Client,
+    /// See [`Selection::fleet`].
+    pub(crate) in_fleet: bool,
+    /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
+    pub(crate) has_run_helper: Arc<AtomicBool>,
+}
+
+/// How long a program of the kubeconfig may take to fetch credentials where a person may have to type
+/// or to confirm something, and where there is none.
+const LOGIN_BY_A_PERSON: Duration = Duration::from_secs(180);
+const LOGIN: Duration = Duration::from_secs(30);
+
+/// An API server and how to log in to it: what the kubeconfig's files say. Nothing was run or sent.
+pub struct KubeLogin {
+    /// The server's address.
+    pub server: String,
+    context: Option<String>,
+    config: Config,
+    selection: Selection,
+}
+
+impl KubeLogin {
+    /// Reads the kubeconfig, else the pod's own account.
+    ///
+    /// # Errors
+    /// They are not there or cannot be used.
+    pub fn load(selection: &Selection) -> Result<Self, KubeError> {
+        let (mut config, context) = match Chosen::read(selection)? {
+            Some(chosen) => {
+                let name = chosen.name.clone();
+                (chosen.config()?, Some(name))
+            }
+            None => (
+                Config::incluster().map_err(|_| KubeError::NoKubeconfig)?,
+                None,
+            ),
+        };
+        if selection.insecure {
+            config.accept_invalid_certs = true;
+        }
+        if selection.impersonate.is_some() {
+            config
+                .auth_info
+                .impersonate
+                .clone_from(&selection.impersonate);
+        }
+        if !selection.impersonate_groups.is_empty() {
+            config.auth_info.impersonate_groups = Some(selection.impersonate_groups.clone());
+        }
+        config.connect_timeout = selection.connect_timeout;
+        config.read_timeout = selection.request_timeout;
+        // Else the time since the last answer counts, however long ago that was.
+        config.reset_reader_on_write = true;
+        let server = config.cluster_url.to_string();
+        Ok(Self {
+            server: server.trim_end_matches('/').to_owned(),
+            context,
+            config,
+            selection: selection.clone(),
+        })
+    }
+
+    /// Makes the clients. Where the kubeconfig names a program for the credentials it is run, and other
+    /// work goes on meanwhile.
+    ///
+    /// # Errors
+    /// There are no credentials, or none in time.
+    pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
+        let server = self.server.clone();
+        let no_credentials = |why| KubeError::NoCredentials {
+            server: server.clone(),
+            why,
+        };
+        let user = &mut self.config.auth_info;
+        if user.auth_provider.as_ref().is_some_and(oidc::is_expired) {
+            user.auth_provider = Some(oidc::renew(&self.selection).await.map_err(no_credentials)?);
+        }
+        // As in kubectl, a stored token takes precedence over a plugin.
+        let has_token = user.token.is_some() || user.token_file.is_some();
+        let exec = user.exec.as_ref().filter(|_| !has_token);
+        let Some(program) = exec.and_then(|exec| exec.command.clone()) else {
+            return self.target();
+        };
+        let failed = |why: String| no_credentials(format!("{why} (command: {program:?})"));
+        let too_slow = |limit: Duration| {
+            failed(format!(
+                "{PLUGIN} did not finish within {limit:?} and may be waiting for a login"
+            ))
+        };
+        kuberc::check(&program).map_err(failed)?;
+        if let Some(exec) = user.exec.take_if(|_| self.selection.fleet.is_some()) {
+            let fetched =
+                tokio::time::timeout(LOGIN, credential_plugin::fetch(&program, exec, user)).await;
+            fetched.map_err(|_| too_slow(LOGIN))?.map_err(failed)?;
+            return self.target();
+        }
+        let limit = if std::io::stdin().is_terminal() {
+            LOGIN_BY_A_PERSON
+        } else {
+            LOGIN
+        };
+        let runtime = tokio::runtime::Handle::current();
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        // kube waits for the plugin without a deadline. On one of the runtime's own threads, that would
+        // keep this process from exiting.
+        std::thread::spawn(move || {
+            let _entered = runtime.enter();
+            drop(sender.send(self.target()));
+        });
+        match tokio::time::timeout(limit, receiver).await {
+            Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
+            Ok(Ok(target)) => target,
+            Ok(Err(_)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
+            Err(_) => Err(too_slow(limit)),
+        }
+    }
+
+    fn target(self) -> Result<KubeTarget, KubeError> {
+        let server = self.server;
+        let mut endless = self.config.clone();
+        endless.read_timeout = None;
+        endless.write_timeout = None;
+        // Who asks decides whether to ask again, and for how long: kube alone would go on for minutes.
+        let mut config = self.config;
+        config.default_retry = false;
+        let client = |config: Config| {
+            Client::try_from(config)
+                .map_err(|error| KubeError::from_request(&server, "a client", &error))
+        };
+        Ok(KubeTarget {
+            client: client(config)?,
+            streams: client(endless)?,
+            in_fleet: self.selection.fleet.is_some(),
+            has_run_helper: Arc::default(),
+            context: self.context,
+            server: server.clone(),
+        })
+    }
+}
+
+impl KubeTarget {
+    /// Reads the kubeconfig (else the pod's own account) and makes a client; nothing is sent yet.
+    pub async fn load(selection: &Selection) -> Result<Self, KubeError> {
+        KubeLogin::load(selection)?.log_in().await
+    }
+}

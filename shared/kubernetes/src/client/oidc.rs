@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Renews the expired ID token of `auth-provider: oidc`.
+//!
+//! kubectl does the renewal, because it also saves the result in the kubeconfig. kube's `oidc` feature
+//! does not, so with a provider that rotates refresh tokens it would log the user out of kubectl.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use kube::config::AuthProviderConfig;
+use tokio::process::Command;
+use tokio::sync::Mutex;
+
+use super::kubeconfig::Chosen;
+use crate::Selection;
+
+/// kubectl renews a token this many seconds before it expires.
+const MARGIN_SECONDS: f64 = 10.0;
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Contexts share users and files, and a refresh token may be valid only once.
+static RENEWAL: Mutex<()> = Mutex::const_new(());
+
+/// Whether the provider is `oidc` and has no current ID token. The API server judges a malformed one.
+pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
+    let now = Timestamp::now().as_duration().as_secs_f64();
+    let expired = |token: &String| expiry(token).is_some_and(|end| end < now + MARGIN_SECONDS);
+    provider.name == "oidc" && provider.config.get("id-token").is_none_or(expired)
+}
+
+fn expiry(token: &str) -> Option<f64> {
+    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    serde_json::from_slice::<serde_json::Value>(&claims).ok()?["exp"].as_f64()
+}
+
+/// Returns the provider's settings with a current token.
+pub async fn renew(selection: &Selection) -> Result<AuthProviderConfig, String> {
+    let _only_one = RENEWAL.lock().await;
+    let on_disk = Selection {
+        fleet: None,
+        ..selection.clone()
+    };
+    let current = || {
+        Chosen::read(&on_disk)
+            .ok()??
+            .user
+            .auth_provider
+            .filter(|provider| !is_expired(provider))
+    };
+    if let Some(provider) = current() {
+        return Ok(provider);
+    }
+    let mut kubectl = Command::new("kubectl");
+    kubectl.args(["get", "--raw=/version", "--request-timeout=3s"]);
+    if let Some(path) = &selection.kubeconfig {
+        kubectl.arg("--kubeconfig").arg(path);
+    }
+    for (flag, value) in [
+        ("context", &selection.context),
+        ("cluster", &selection.cluster),
+        ("user", &selection.user),
+    ] {
+        kubectl.args(value.iter().map(|value| format!("--{flag}={value}")));
+    }
+    // Its exit code does not matter: it saves the token even if the API server is down.
+    let run = kubectl.stdin(Stdio::null()).kill_on_drop(true).output();
+    if let Ok(Err(error)) = tokio::time::timeout(TIMEOUT, run).await {
+        return Err(format!(
+            "the OIDC token has expired, and kubectl cannot be started to renew it: {error}"
+        ));
+    }
+    current().ok_or_else(|| "the OIDC token has expired, and kubectl could not renew it".to_owned())
+}

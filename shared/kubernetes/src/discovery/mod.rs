@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds where a cluster runs etcd. `observe` lists the API objects, and each file in `source`
+//! recognises one kind of deployment in them. `docs/guides/access.md` lists the deployments.
+
+mod node_names;
+mod observe;
+mod source;
+mod sources;
+#[cfg(test)]
+mod tests;
+
+pub use node_names::etcd_node_names;
+pub use observe::{KubernetesFound, observe};

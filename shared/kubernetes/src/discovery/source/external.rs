@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use etcd_api::Endpoint;
+use k8s_openapi::api::core::v1::Pod;
+
+use super::node_service::control_plane;
+use crate::model::{ApiObjects, Discovered, Runs, host_addresses};
+
+/// The API server's own `--etcd-servers`, where they name other machines than its own: kubeadm with
+/// an external etcd, kubespray, charts.
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let mut servers: Vec<Endpoint> = Vec::new();
+    for server in objects.api_servers().flat_map(etcd_servers) {
+        if !servers.contains(&server) {
+            servers.push(server);
+        }
+    }
+    servers.retain(|server| !is_loopback(&server.host));
+    if servers.is_empty() {
+        return None;
+    }
+    let own: Vec<String> = control_plane(objects)
+        .into_iter()
+        .flat_map(host_addresses)
+        .collect();
+    let stacked = servers.iter().all(|server| own.contains(&server.host));
+    let (what, runs) = if stacked {
+        (
+            "a service on the control plane nodes, according to the API server's --etcd-servers",
+            Runs::Nodes,
+        )
+    } else {
+        (
+            "an external etcd, according to the API server's --etcd-servers",
+            Runs::External,
+        )
+    };
+    let mut found = Discovered::without_pods(what, runs);
+    found.endpoints = servers;
+    Some(match events_servers(objects) {
+        Some(urls) => found.noted(format!(
+            "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
+        )),
+        None => found,
+    })
+}
+
+/// `--etcd-servers-overrides=/events#URL;URL`, as `--endpoints` takes them.
+fn events_servers(objects: &ApiObjects) -> Option<String> {
+    let pods = objects.api_servers().filter_map(|pod| pod.spec.as_ref());
+    let containers = pods.flat_map(|spec| &spec.containers);
+    let mut words =
+        containers.flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()));
+    words.find_map(|word| {
+        let overrides = word.strip_prefix("--etcd-servers-overrides=")?;
+        let urls = overrides
+            .split(',')
+            .find_map(|one| one.strip_prefix("/events#"))?;
+        Some(urls.replace(';', ","))
+    })
+}
+
+/// Each API server's node, with the members that it uses.
+pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
+    let describe = |pod: &Pod| diagnosis::model::ApiServer {
+        node: pod
+            .spec
+            .iter()
+            .flat_map(|spec| spec.node_name.clone())
+            .collect(),
+        etcd_servers: etcd_servers(pod).iter().map(Endpoint::to_string).collect(),
+    };
+    objects.api_servers().map(describe).collect()
+}
+
+/// The servers that an API server's pod names; the value may be one list or the flag repeated.
+fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
+    let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter());
+    let words: Vec<&String> = containers
+        .flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()))
+        .collect();
+    let mut found = Vec::new();
+    for (index, word) in words.iter().enumerate() {
+        let value = match word.strip_prefix("--etcd-servers") {
+            Some("") => words.get(index + 1).map(|next| next.as_str()),
+            Some(rest) => rest.strip_prefix('='),
+            None => None,
+        };
+        let urls = value.unwrap_or_default().split(',');
+        found.extend(urls.filter_map(|url| Endpoint::parse(url.trim(), true).ok()));
+    }
+    found
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|address| address.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_etcd_of_events_is_no_member_but_told_of() {
+        let pod = json!({
+            "metadata": {"name": "kube-apiserver-n1", "namespace": "kube-system",
+                "labels": {"component": "kube-apiserver"}},
+            "spec": {"containers": [{"name": "kube-apiserver", "command": ["kube-apiserver",
+                "--etcd-servers=https://10.0.0.1:2379,https://10.0.0.2:2379",
+                "--etcd-servers-overrides=/events#https://10.0.0.1:2381;https://10.0.0.2:2381"]}]}
+        });
+        let objects = ApiObjects {
+            pods: vec![serde_json::from_value(pod).unwrap()],
+            ..ApiObjects::default()
+        };
+        let found = find(&objects).unwrap();
+        assert!(found.endpoints.iter().all(|server| server.port == 2379));
+        assert!(
+            found.notes[0].contains("`--endpoints https://10.0.0.1:2381,https://10.0.0.2:2381`"),
+            "{:?}",
+            found.notes
+        );
+    }
+}

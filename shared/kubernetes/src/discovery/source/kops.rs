@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::EtcdConfig;
+use etcd_api::Endpoint;
+use k8s_openapi::api::core::v1::Pod;
+
+use crate::model::pod::etcd_in;
+use crate::model::{ApiObjects, Discovered, EtcdPod, Runs};
+
+/// The client port of the cluster `main` (kops pkg/model/components/etcdmanager).
+const MAIN_CLIENT_PORT: u16 = 4001;
+/// The optional clusters and their client ports (kops pkg/wellknownports).
+const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
+
+/// kops: etcd-manager pods, which run etcd as a child.
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let mut pods = Vec::new();
+    for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
+        let Some(mut manager) = manager_pod(pod) else {
+            continue;
+        };
+        // The manager's own words are no flags of etcd.
+        manager.process.config = EtcdConfig::default();
+        pods.push(manager);
+    }
+    if pods.is_empty() {
+        return None;
+    }
+    let endpoints = pods
+        .iter()
+        .filter_map(|pod| pod.host_address.clone())
+        .map(|host| Endpoint {
+            tls: true,
+            host,
+            port: MAIN_CLIENT_PORT,
+        })
+        .collect();
+    let mut found = Discovered::of_pods(
+        "the main cluster of kops etcd-manager",
+        Runs::StaticPods,
+        pods,
+        MAIN_CLIENT_PORT,
+    );
+    found.endpoints = endpoints;
+    if let Some(pod) = found.pods.first() {
+        // kops docs/operations/etcd_administration: its certificates name no node's address.
+        let note = format!(
+            "etcdctl and the certificates are only in the etcd-manager pod; check etcd there: `kubectl -n \
+             kube-system exec {} -- sh -c 'D=/rootfs/srv/kubernetes/kube-apiserver; [ -d $D ] || \
+             D=/rootfs/etc/kubernetes/pki/kube-apiserver; ETCDCTL_API=3 \
+             $(ls /opt/etcd-v3*/etcdctl | tail -n 1) --endpoints=https://127.0.0.1:{MAIN_CLIENT_PORT} \
+             --cacert=$D/etcd-ca.crt --cert=$D/etcd-client.crt --key=$D/etcd-client.key endpoint health'`",
+            pod.name
+        );
+        found = found.noted(note);
+    }
+    for (name, port) in OTHER_CLUSTERS {
+        let label = format!("etcd-manager-{name}");
+        if objects.labelled("kube-system", "k8s-app", &label).count() > 0 {
+            found = found.noted(format!(
+                "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
+            ));
+        }
+    }
+    Some(found)
+}
+
+/// etcd-manager's pod: its only container runs etcd.
+fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
+    etcd_in(pod, pod.spec.as_ref()?.containers.first()?)
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::EtcdConfig;
+use etcd_api::config::of_one_cluster;
+
+use crate::model::{ApiObjects, Discovered, EtcdPod, Runs, etcd_pod};
+
+/// kubeadm and kind: static pods in kube-system labelled `component=etcd`, whose flags say all
+/// (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 labels its own so, too; its flags are in
+/// a file, and it is asked first.
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let all: Vec<EtcdPod> = objects
+        .labelled("kube-system", "component", "etcd")
+        .filter_map(etcd_pod)
+        .collect();
+    let pods: Vec<EtcdPod> = all
+        .iter()
+        .filter(|pod| is_main(pod, &all))
+        .cloned()
+        .collect();
+    let first = pods.first()?;
+    let is_kind = first
+        .node
+        .as_deref()
+        .and_then(|name| objects.node(name))
+        .and_then(|node| node.spec.as_ref()?.provider_id.as_deref())
+        .is_some_and(|id| id.starts_with("kind://"));
+    let mirror = pods
+        .iter()
+        .any(|pod| pod.process.pod.as_ref().is_some_and(|facts| facts.mirror));
+    let (what, runs) = match (is_kind, mirror) {
+        (true, _) => ("kind (kubeadm) static pods", Runs::StaticPods),
+        (false, true) => ("kubeadm static pods", Runs::StaticPods),
+        (false, false) => ("pods labelled component=etcd", Runs::Pods),
+    };
+    Some(Discovered::of_pods(what, runs, pods, 2379))
+}
+
+/// Whether a pod is of the cluster's own etcd, and not of a second one (for events) on its node, whose
+/// manifest is mostly a copy, label and all.
+fn is_main(pod: &EtcdPod, all: &[EtcdPod]) -> bool {
+    let beside: Vec<&EtcdPod> = all.iter().filter(|one| one.node == pod.node).collect();
+    let configs: Vec<&EtcdConfig> = beside.iter().map(|one| &one.process.config).collect();
+    let belong = of_one_cluster(&configs, &[]);
+    let mut belonging = beside.iter().zip(belong).filter(|(_, belongs)| *belongs);
+    belonging.any(|(one, _)| one.name == pod.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_second_etcd_on_the_same_nodes_is_left_out() {
+        let pod = |name: &str, node: &str, client: u16, peer: u16| {
+            let pod = json!({
+                "metadata": {"name": format!("{name}-{node}"), "namespace": "kube-system",
+                    "labels": {"component": "etcd"}},
+                "spec": {"nodeName": node, "containers": [{"name": "etcd", "command": ["etcd",
+                    format!("--name={name}-{node}"),
+                    format!("--advertise-client-urls=https://{node}:{client}"),
+                    format!("--initial-cluster=x=https://n1:{peer},y=https://n2:{peer}")]}]}
+            });
+            serde_json::from_value(pod).unwrap()
+        };
+        let objects = ApiObjects {
+            pods: vec![
+                pod("etcd-events", "n1", 2381, 2382),
+                pod("etcd", "n1", 2379, 2380),
+                pod("etcd", "n2", 2379, 2380),
+                pod("etcd-events", "n2", 2381, 2382),
+            ],
+            ..ApiObjects::default()
+        };
+        let names: Vec<String> = find(&objects)
+            .unwrap()
+            .pods
+            .into_iter()
+            .map(|pod| pod.name)
+            .collect();
+        assert_eq!(names, ["etcd-n1", "etcd-n2"]);
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::Distribution;
+use etcd_api::Endpoint;
+use k8s_openapi::api::core::v1::Node;
+
+use crate::model::objects::node_label;
+use crate::model::{ApiObjects, Discovered, Runs, host_addresses};
+
+/// Nodes that say by label that they carry etcd: RKE1 (a container), k3s with embedded etcd (in its
+/// own process).
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let nodes: Vec<&Node> = objects
+        .nodes
+        .iter()
+        .filter(|node| carries_etcd(node))
+        .collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let (distribution, what) = if objects.any_kubelet("+k3s") {
+        (
+            Some(Distribution::K3s),
+            "embedded in k3s on the nodes with the etcd role",
+        )
+    } else if nodes
+        .iter()
+        .any(|node| annotation(node, "rke.cattle.io/internal-ip").is_some())
+    {
+        (
+            Some(Distribution::Rke1),
+            "RKE1 containers on the nodes with the etcd role",
+        )
+    } else {
+        (None, "services on the nodes with the etcd role")
+    };
+    let mut found = Discovered::without_pods(what, Runs::Nodes);
+    found.distribution = distribution;
+    found.endpoints = endpoints_on(&nodes);
+    Some(found)
+}
+
+fn annotation<'a>(node: &'a Node, name: &str) -> Option<&'a String> {
+    node.metadata.annotations.as_ref()?.get(name)
+}
+
+/// Whether a node bears the etcd role.
+pub(crate) fn carries_etcd(node: &Node) -> bool {
+    node_label(node, "node-role.kubernetes.io/etcd").is_some_and(|value| value != "false")
+}
+
+/// The nodes with a control-plane role.
+pub(crate) fn control_plane(objects: &ApiObjects) -> Vec<&Node> {
+    const ROLES: [&str; 3] = ["control-plane", "master", "controlplane"];
+    let has_role = |node: &&Node| {
+        ROLES.iter().any(|role| {
+            node_label(node, &format!("node-role.kubernetes.io/{role}"))
+                .is_some_and(|value| value != "false")
+        })
+    };
+    objects.nodes.iter().filter(has_role).collect()
+}
+
+/// etcd's usual client port on each of these nodes.
+pub(crate) fn endpoints_on(nodes: &[&Node]) -> Vec<Endpoint> {
+    nodes
+        .iter()
+        .filter_map(|node| host_addresses(node).into_iter().next())
+        .map(|host| Endpoint {
+            tls: true,
+            host,
+            port: 2379,
+        })
+        .collect()
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::node_service::{control_plane, endpoints_on};
+use crate::model::objects::{kubelet, node_label};
+use crate::model::{ApiObjects, Discovered, Runs};
+
+/// Marks of those who keep the control plane, and etcd with it, to themselves.
+const MANAGED: &[(Mark, &str)] = &[
+    (Mark::Version("-eks-"), "Amazon EKS"),
+    (Mark::Version("-gke."), "Google GKE"),
+    (Mark::Label("kubernetes.azure.com/cluster"), "Azure AKS"),
+    (Mark::Label("doks.digitalocean.com/node-id"), "DigitalOcean"),
+    (
+        Mark::Label("ibm-cloud.kubernetes.io/worker-id"),
+        "IBM Cloud",
+    ),
+    (Mark::Label("k8s.scaleway.com/pool"), "Scaleway Kapsule"),
+    (
+        Mark::Label("oci.oraclecloud.com/fault-domain"),
+        "Oracle OKE",
+    ),
+    (Mark::Label("lke.linode.com/pool-id"), "Linode LKE"),
+];
+
+#[derive(Clone, Copy)]
+enum Mark {
+    Version(&'static str),
+    Label(&'static str),
+}
+
+/// The cloud provider that runs this cluster's control plane, if there is one.
+pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
+    let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
+        Mark::Version(part) => objects.any_kubelet(part),
+        Mark::Label(label) => objects
+            .nodes
+            .iter()
+            .any(|node| node_label(node, label).is_some()),
+    })?;
+    control_plane(objects).is_empty().then_some(provider)
+}
+
+/// What is left: why there is none to see, as far as the objects tell it; else the control plane's
+/// nodes on etcd's usual port.
+pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+    let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
+    let nowhere = |what: String, note: String| {
+        let mut found = Discovered::without_pods(what, Runs::Nowhere);
+        found.notes.push(note);
+        Some(found)
+    };
+    if objects.of_one_namespace {
+        return nowhere(
+            "not in that namespace".to_owned(),
+            "no pod in the specified namespace runs etcd".to_owned(),
+        );
+    }
+    if let Some(provider) = managed_by(objects) {
+        return nowhere(
+            format!("managed by {provider}"),
+            format!("this cluster is managed by {provider}, which does not give access to etcd"),
+        );
+    }
+    if has_label("microk8s.io/cluster") {
+        return nowhere(
+            "MicroK8s with dqlite".to_owned(),
+            "this is MicroK8s, whose datastore is dqlite, not etcd".to_owned(),
+        );
+    }
+    if objects.any_kubelet("+k3s") {
+        // Embedded etcd labels its nodes; without the label it is sqlite or an external store.
+        return nowhere(
+            "k3s without embedded etcd".to_owned(),
+            "this is k3s without the etcd role on any node: it uses sqlite, or the external \
+             datastore in --datastore-endpoint"
+                .to_owned(),
+        );
+    }
+    if objects.any_kubelet("+k0s") && control_plane(objects).is_empty() {
+        return nowhere(
+            "on k0s controllers".to_owned(),
+            "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
+             controller, or specify the members with `--endpoints`"
+                .to_owned(),
+        );
+    }
+    let nodes = control_plane(objects);
+    if nodes.is_empty() {
+        let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet).collect();
+        let note = if kubelets.is_empty() {
+            "the cluster has no nodes that could run etcd".to_owned()
+        } else {
+            "no node runs etcd or the control plane: either the cluster is managed \
+             by a provider, or its datastore is not etcd (k3s with sqlite, MicroK8s \
+             with dqlite)"
+                .to_owned()
+        };
+        return nowhere("not visible through the Kubernetes API".to_owned(), note);
+    }
+    let mut found = Discovered::without_pods(
+        "assumed to be a service on the control plane nodes",
+        Runs::Nodes,
+    );
+    found.endpoints = endpoints_on(&nodes);
+    Some(found)
+}

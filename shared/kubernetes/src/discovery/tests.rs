@@ -1,0 +1,422 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Objects of real and described clusters (`tests/fixtures/api`) and what is found in each.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use diagnosis::model::{Distribution, EtcdPlace, KubernetesObservation, ProcessKind, ProcessState};
+use diagnosis::testing;
+
+use super::sources::{Discovery, discover};
+use crate::model::{ApiObjects, Runs};
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/api")
+}
+
+fn found_in(name: &str) -> Discovery {
+    let path = folder().join(format!("{name}.json"));
+    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{name}: {error}"));
+    let objects: ApiObjects = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
+    discover(&objects).unwrap_or_else(|| panic!("{name}: nothing"))
+}
+
+/// (fixture, source, how it runs, pods, nodes that carry it, first endpoint)
+const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
+    (
+        "kubeadm-1.20",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.78.2.11:2379",
+    ),
+    (
+        "kubeadm-1.20-crash-loop",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.78.2.11:2379",
+    ),
+    (
+        "kubeadm-1.29-rejected",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.0.0.11:2379",
+    ),
+    (
+        "kubeadm-1.29",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.134.0.11:2379",
+    ),
+    (
+        "kubeadm-1.31",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.134.0.11:2379",
+    ),
+    (
+        "kubeadm-1.34",
+        "kubeadm",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.134.0.11:2379",
+    ),
+    (
+        "kind-1.36",
+        "kubeadm",
+        Runs::StaticPods,
+        1,
+        1,
+        "https://172.18.0.2:2379",
+    ),
+    (
+        "rke2-1.28",
+        "rke2",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://10.1.0.11:2379",
+    ),
+    (
+        "kops-1.29",
+        "kops",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://172.20.32.10:4001",
+    ),
+    (
+        "openshift-4.16",
+        "openshift",
+        Runs::StaticPods,
+        3,
+        3,
+        "https://192.168.126.11:2379",
+    ),
+    (
+        "talos-1.34",
+        "talos",
+        Runs::Nodes,
+        0,
+        3,
+        "https://10.5.0.2:2379",
+    ),
+    (
+        "k3s-1.30-etcd",
+        "node-role",
+        Runs::Nodes,
+        0,
+        3,
+        "https://10.6.0.1:2379",
+    ),
+    (
+        "rke1-1.20",
+        "node-role",
+        Runs::Nodes,
+        0,
+        3,
+        "https://10.78.0.11:2379",
+    ),
+    (
+        "kubespray-1.30",
+        "external",
+        Runs::Nodes,
+        0,
+        3,
+        "https://10.10.0.1:2379",
+    ),
+    (
+        "kubeadm-1.27-external-etcd",
+        "external",
+        Runs::External,
+        0,
+        2,
+        "https://10.9.1.1:2379",
+    ),
+    (
+        "hypershift-4.17",
+        "pods",
+        Runs::Pods,
+        3,
+        3,
+        "https://etcd-0.etcd-discovery.clusters-demo.svc:2379",
+    ),
+    (
+        "stateful-set-1.30",
+        "pods",
+        Runs::Pods,
+        3,
+        3,
+        "http://my-etcd-0.my-etcd-headless.databases.svc.cluster.local:2379",
+    ),
+    ("hosted-several-1.30", "pods", Runs::Nowhere, 0, 0, ""),
+    ("k3s-1.30-sqlite", "none", Runs::Nowhere, 0, 1, ""),
+    ("eks-1.33", "none", Runs::Nowhere, 0, 0, ""),
+    ("gke-1.32", "none", Runs::Nowhere, 0, 0, ""),
+    ("aks-1.31", "none", Runs::Nowhere, 0, 0, ""),
+    ("microk8s-1.29", "none", Runs::Nowhere, 0, 0, ""),
+    ("k0s-1.31", "none", Runs::Nowhere, 0, 0, ""),
+];
+
+#[test]
+fn every_fixture_has_a_case_and_is_found() {
+    let files: BTreeSet<String> = fs::read_dir(folder())
+        .unwrap()
+        .flatten()
+        .filter_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            name.strip_suffix(".json").map(str::to_owned)
+        })
+        .collect();
+    let named: BTreeSet<String> = CASES.iter().map(|case| case.0.to_owned()).collect();
+    assert_eq!(files, named);
+    for (name, source, runs, pods, nodes, endpoint) in CASES {
+        let Discovery {
+            source: by,
+            found,
+            nodes: carrying,
+        } = found_in(name);
+        let first = found
+            .endpoints
+            .first()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        assert_eq!(
+            (
+                by,
+                found.runs,
+                found.pods.len(),
+                carrying.len(),
+                first.as_str()
+            ),
+            (*source, *runs, *pods, *nodes, *endpoint),
+            "{name}: {}",
+            found.what
+        );
+        // RKE2 and k3s have conditions of their own that are True where all is well.
+        assert!(carrying.iter().all(|n| n.pressures.is_empty()), "{name}");
+        if *runs == Runs::Nowhere {
+            assert!(!found.notes.is_empty(), "{name} says why there is none");
+        }
+    }
+}
+
+#[test]
+fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
+    let text = fs::read_to_string(folder().join("kops-1.29.json")).unwrap();
+    for (name, port) in [("events", 4002), ("leases", 4004)] {
+        let text = text.replace("etcd-manager-events", &format!("etcd-manager-{name}"));
+        let found = discover(&serde_json::from_str(&text).unwrap())
+            .unwrap()
+            .found;
+        let notes = found.notes.join("; ");
+        assert!(notes.contains(&format!("{name} on port {port}")), "{notes}");
+        assert_eq!(notes.matches("separate etcd").count(), 1, "{notes}");
+    }
+}
+
+#[test]
+fn where_there_is_none_the_reason_is_named() {
+    for (name, words) in [
+        ("eks-1.33", "managed by Amazon EKS"),
+        ("gke-1.32", "managed by Google GKE"),
+        ("aks-1.31", "managed by Azure AKS"),
+        ("microk8s-1.29", "dqlite"),
+        ("k3s-1.30-sqlite", "sqlite"),
+        ("k0s-1.31", "on a controller"),
+        ("hosted-several-1.30", "choose one with `--namespace"),
+    ] {
+        let notes = found_in(name).found.notes.join("; ");
+        assert!(notes.contains(words), "{name}: {notes}");
+    }
+}
+
+#[test]
+fn a_crash_loop_is_read_with_its_last_end() {
+    let found = found_in("kubeadm-1.20-crash-loop").found;
+    let pod = &found.pods[0];
+    assert_eq!(pod.process.state, ProcessState::Restarting);
+    assert_eq!(pod.process.state_text, "CrashLoopBackOff");
+    assert_eq!(pod.process.exit_code, Some(2));
+    let facts = pod.process.pod.as_ref().unwrap();
+    assert!(facts.mirror);
+    assert_eq!(facts.ready, Some(false));
+    assert_eq!(facts.last_termination.as_ref().unwrap().exit_code, 2);
+    assert!(!pod.runs() && found.pods[1].runs());
+}
+
+#[test]
+fn a_rejected_pod_does_not_run_whatever_its_containers_said() {
+    let found = found_in("kubeadm-1.29-rejected").found;
+    let process = &found.pods[1].process;
+    assert_eq!(process.state, ProcessState::Exited);
+    assert_eq!(process.state_text, "OutOfephemeral-storage");
+}
+
+#[test]
+fn settings_are_read_from_scripts_variables_and_environment() {
+    let openshift = found_in("openshift-4.16").found;
+    let config = &openshift.pods[1].process.config;
+    assert_eq!(openshift.pods[1].container, "etcd");
+    assert_eq!(config.get("name"), Some("master-1"));
+    assert_eq!(
+        config.get("initial-advertise-peer-urls"),
+        Some("https://192.168.126.12:2380")
+    );
+    assert_eq!(config.get("cacert"), None, "a flag of another program");
+    let hosted = found_in("hypershift-4.17").found;
+    assert_eq!(hosted.pods[0].process.config.get("name"), Some("etcd-0"));
+    let chart = found_in("stateful-set-1.30").found;
+    assert_eq!(chart.pods[2].process.config.get("name"), Some("my-etcd-2"));
+    assert!(chart.what.contains("a Helm chart"), "{}", chart.what);
+    let rke2 = found_in("rke2-1.28").found;
+    assert_eq!(
+        rke2.pods[0].process.config.config_file.as_deref(),
+        Some("/var/lib/rancher/rke2/server/db/etcd/config")
+    );
+}
+
+/// A tenant's etcd is meant, not that of the cluster that it runs on.
+#[test]
+fn a_named_namespace_is_not_answered_with_the_nodes_etcd() {
+    let mut of_nodes = 0;
+    for (name, source, ..) in CASES {
+        if !matches!(*source, "talos" | "node-role" | "none") {
+            continue;
+        }
+        let text = fs::read_to_string(folder().join(format!("{name}.json"))).unwrap();
+        let mut objects: ApiObjects = serde_json::from_str(&text).unwrap();
+        objects.pods.clear();
+        objects.of_one_namespace = true;
+        let found = discover(&objects).unwrap().found;
+        assert_eq!(found.endpoints, [], "{name}");
+        of_nodes += 1;
+    }
+    assert!(of_nodes > 1);
+}
+
+/// The advice for a corrupt second member, on the distribution that is recognized from `found`.
+fn advice(found: Discovery, expected: Distribution) -> String {
+    assert_eq!(found.found.distribution, Some(expected));
+    let mut observation = testing::cluster(3);
+    let panic = "panic: freepages: failed to get all reachable pages (page 7: multiple references)";
+    testing::crash_loop(testing::at(&mut observation, 2), &[panic]);
+    for (index, member) in observation.members.iter_mut().enumerate() {
+        member.node = found.nodes.get(index).cloned();
+        member.process.as_mut().unwrap().kind = ProcessKind::LocalProcess;
+    }
+    observation.kubernetes = Some(KubernetesObservation {
+        etcd: Some(EtcdPlace {
+            distribution: found.found.distribution,
+            ..EtcdPlace::default()
+        }),
+        ..KubernetesObservation::default()
+    });
+    let remedy = testing::findings(observation).remove(0).remedy;
+    format!("{}\n{}", remedy.text, remedy.commands.join("\n"))
+}
+
+#[track_caller]
+fn assert_steps(advice: &str, steps: &[&str]) {
+    assert!(!advice.contains("etcd-replace"), "{advice}");
+    let mut rest = advice;
+    for step in steps {
+        let found = rest.split_once(step);
+        (_, rest) = found.unwrap_or_else(|| panic!("{step:?} is missing or too early:\n{advice}"));
+    }
+}
+
+#[test]
+fn k0s_gets_a_token_before_the_member_leaves() {
+    let steps = [
+        "k0scontroller.service on etcd-n2",
+        "ssh 10.0.0.3 'sudo k0s token create --role=controller",
+        "ssh 10.0.0.2 'sudo k0s stop'",
+        "ssh 10.0.0.3 'sudo k0s etcd leave --peer-address 10.0.0.2'",
+        "ssh 10.0.0.2 'sudo mv /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z'",
+        "ssh 10.0.0.2 'sudo k0s start'",
+    ];
+    assert_steps(&advice(found_in("k0s-1.31"), Distribution::K0s), &steps);
+}
+
+#[test]
+fn canonical_kubernetes_rejoins_through_its_arguments_file() {
+    // These nodes are not recorded from a cluster. Neither etcd nor the API server runs as a pod.
+    let nodes = [
+        (1, "control-plane"),
+        (2, "control-plane"),
+        (3, "control-plane"),
+        (4, "worker"),
+    ];
+    let nodes = nodes.map(|(number, role)| {
+        serde_json::json!({
+            "metadata": {
+                "name": format!("node-{number}"),
+                "labels": {"k8sd.io/role": role, format!("node-role.kubernetes.io/{role}"): ""},
+            },
+            "status": {
+                "addresses": [{"type": "InternalIP", "address": format!("10.0.0.{number}")}],
+                "conditions": [{"type": "Ready", "status": "True"}],
+            },
+        })
+    });
+    let objects = serde_json::json!({"version": "v1.34.1", "nodes": nodes});
+    let found = discover(&serde_json::from_value(objects).unwrap()).unwrap();
+    assert_eq!((found.nodes.len(), found.found.endpoints.len()), (3, 3));
+    let steps = [
+        "Do not use `k8s remove-node`",
+        "ssh 10.0.0.2 'sudo snap stop --disable k8s.etcd'",
+        "member remove a100000000000002",
+        "ssh 10.0.0.2 'sudo mv /var/snap/k8s/common/var/lib/etcd/data/member ",
+        "--initial-cluster=etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=",
+        "=existing | ssh 10.0.0.2 'sudo tee -a /var/snap/k8s/common/args/etcd'",
+        "member add etcd-n2 --peer-urls https://10.0.0.2:2380",
+        "ssh 10.0.0.2 'sudo snap start --enable k8s.etcd'",
+    ];
+    assert_steps(&advice(found, Distribution::Canonical), &steps);
+}
+
+#[test]
+fn kops_empties_the_volume_of_the_member() {
+    let steps = [
+        "On i-0bbb0123456789abc:",
+        "`state`, `data` and `data-trashcan` off the volume of etcd-n2",
+        "member remove a100000000000002",
+    ];
+    assert_steps(&advice(found_in("kops-1.29"), Distribution::Kops), &steps);
+}
+
+#[test]
+fn talos_resets_only_the_broken_machine() {
+    let steps = [
+        "erases all of /var on talos-cp-2",
+        "talosctl --nodes 10.0.0.3 etcd snapshot",
+        "talosctl --nodes 10.0.0.3 etcd remove-member a100000000000002",
+        "talosctl --nodes 10.0.0.2 reset",
+    ];
+    assert_steps(&advice(found_in("talos-1.34"), Distribution::Talos), &steps);
+}
+
+#[test]
+fn openshift_removes_the_member_from_a_healthy_pod() {
+    let steps = [
+        "oc debug node/master-1 -- chroot /host mv /etc/kubernetes/manifests/etcd-pod.yaml",
+        "oc rsh -n openshift-etcd etcd-master-2 etcdctl member remove a100000000000002",
+        "oc debug node/master-1 -- chroot /host mv /var/lib/etcd/member",
+        r#""forceRedeploymentReason":"replace-a100000000000002""#,
+    ];
+    let found = found_in("openshift-4.16");
+    assert_steps(&advice(found, Distribution::OpenShift), &steps);
+}

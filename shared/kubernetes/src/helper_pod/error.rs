@@ -1,0 +1,286 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::{Explain, Kind};
+use diagnosis::model::RefusalId;
+
+use crate::KubeError;
+
+/// Why there is no helper pod.
+#[derive(Debug, thiserror::Error)]
+pub enum HelperPodError {
+    /// The API server or the kubelet.
+    #[error(transparent)]
+    Api(#[from] KubeError),
+    /// The account has no permission to it.
+    #[error("no permission to {verb} {what} in namespace {namespace}: {message}")]
+    NoRight {
+        /// `create`, `delete`, …
+        verb: &'static str,
+        /// `pods`, `configmaps`, `pods/exec`.
+        what: &'static str,
+        /// Namespace.
+        namespace: String,
+        /// The API server's words.
+        message: String,
+    },
+    /// An admission turned it down.
+    #[error("the cluster does not admit a helper pod on node {node}: {message}")]
+    NotAdmitted {
+        /// Node.
+        node: String,
+        /// The admission's words.
+        message: String,
+    },
+    /// AlwaysPullImages.
+    #[error(
+        "the admission plugin AlwaysPullImages makes node {node} pull {image} before the helper may run"
+    )]
+    AlwaysPull {
+        /// Node.
+        node: String,
+        /// Image.
+        image: String,
+    },
+    /// The image is not on the node.
+    #[error("the image {image} is not on node {node} ({why})")]
+    NoImage {
+        /// Node.
+        node: String,
+        /// Image.
+        image: String,
+        /// The kubelet's word.
+        why: String,
+    },
+    /// A folder of the node that it needs is not there.
+    #[error("node {node} lacks a path that the helper pod needs: {why}")]
+    NoFolder {
+        /// Node.
+        node: String,
+        /// The kubelet's word.
+        why: String,
+    },
+    /// The kubelet does not run it.
+    #[error("the kubelet of node {node} did not start the helper pod within {seconds} s: {last}")]
+    NotStarted {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+        /// What was seen last.
+        last: String,
+    },
+    /// The kubelet takes no notice of it.
+    #[error(
+        "the kubelet of node {node} did not pick up the helper pod within {seconds} s: it is not \
+         running, or cannot reach the API server"
+    )]
+    NotSeen {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+    },
+    /// The API server cannot reach the kubelet.
+    #[error("the kubelet of node {node} is unreachable: {message}")]
+    KubeletAway {
+        /// Node.
+        node: String,
+        /// The API server's words.
+        message: String,
+    },
+    /// A request timed out, or the connection was lost before the response was complete.
+    #[error("the helper pod on node {node} did not respond, or the connection to it was lost")]
+    NoResponse {
+        /// Node.
+        node: String,
+    },
+    /// It was deleted, and its kubelet does not take it away.
+    #[error("the helper pod on node {node} still exists {seconds} s after it was deleted")]
+    Stays {
+        /// Node.
+        node: String,
+        /// The time allowed.
+        seconds: u64,
+    },
+    /// It ended by itself.
+    #[error("the helper pod on node {node} exited: {why}")]
+    Ended {
+        /// Node.
+        node: String,
+        /// Why.
+        why: String,
+    },
+}
+
+impl HelperPodError {
+    /// A failed creation or deletion of an object.
+    pub(super) fn of_request(
+        error: KubeError,
+        verb: &'static str,
+        what: &'static str,
+        namespace: &str,
+        node: &str,
+    ) -> Self {
+        match error {
+            KubeError::Answered {
+                code: 403, message, ..
+            } if is_missing_right(&message) => Self::NoRight {
+                verb,
+                what,
+                namespace: namespace.to_owned(),
+                message,
+            },
+            // k8s `pkg/registry/core/pod/rest/subresources.go`, through apimachinery's proxy.
+            KubeError::Answered {
+                code: 500..=504,
+                message,
+                ..
+            } if message.contains("error dialing backend") => Self::KubeletAway {
+                node: node.to_owned(),
+                message,
+            },
+            KubeError::Answered {
+                code: 403 | 422 | 400,
+                message,
+                ..
+            } => Self::NotAdmitted {
+                node: node.to_owned(),
+                message,
+            },
+            other => Self::Api(other),
+        }
+    }
+
+    /// Whether it was not answered, or not to the end, so that asking anew helps.
+    pub fn is_unanswered(&self) -> bool {
+        matches!(
+            self,
+            Self::Api(KubeError::TimedOut { .. }) | Self::NoResponse { .. }
+        )
+    }
+
+    /// Id of the refusal that it is, where nothing was changed because of it.
+    pub fn refusal_id(&self) -> Option<RefusalId> {
+        match self {
+            Self::NoRight { .. } => Some(RefusalId::NoRight),
+            Self::NotAdmitted { .. } => Some(RefusalId::NotAdmitted),
+            Self::AlwaysPull { .. } => Some(RefusalId::AlwaysPullImages),
+            Self::NoImage { .. } => Some(RefusalId::NoHelperImage),
+            Self::NotStarted { .. } | Self::NotSeen { .. } | Self::NoFolder { .. } => {
+                Some(RefusalId::HelperNotStarted)
+            }
+            Self::Api(_)
+            | Self::KubeletAway { .. }
+            | Self::NoResponse { .. }
+            | Self::Stays { .. }
+            | Self::Ended { .. } => None,
+        }
+    }
+}
+
+/// RBAC's words: `User "x" cannot create resource "pods" in API group "" in the namespace "y"`.
+/// Pod Security and quotas answer 403, too, with words of their own.
+pub(super) fn is_missing_right(message: &str) -> bool {
+    message.contains("cannot ") && message.contains(" resource ")
+}
+
+impl Explain for HelperPodError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Api(error) => error.kind(),
+            Self::KubeletAway { .. }
+            | Self::NoResponse { .. }
+            | Self::Stays { .. }
+            | Self::Ended { .. } => Kind::Failed,
+            _ => Kind::Refused,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        const NO_POD: &str =
+            "Use `--ssh USER@{address}` or, on the node, `--via local`, which need no helper pod";
+        Some(match self {
+            Self::Api(error) => return error.hint(),
+            Self::Ended { .. } => return None,
+            Self::NoRight { .. } => "Print the roles that each access method needs:\n  kubectl etcd-health --rbac".to_owned(),
+            // Kubernetes up to 1.24. The wording depends on the release.
+            Self::NotAdmitted { message, .. }
+                if message.contains("PodSecurityPolicy")
+                    || message.contains("pod security policy") =>
+            {
+                format!("{NO_POD}. Otherwise, find a policy that allows privileged pods (`kubectl get psp`), \
+                     and bind this role to your account:\n  kubectl -n kube-system create role privileged \
+                     --verb=use --resource=podsecuritypolicies.policy --resource-name=POLICY")
+            }
+            Self::NotAdmitted { message, .. } if message.contains("PodSecurity") => format!(
+                "{NO_POD}. Otherwise, allow privileged pods:\n  kubectl label namespace kube-system \
+                 pod-security.kubernetes.io/enforce=privileged --overwrite"),
+            Self::NotAdmitted { .. } => format!("{NO_POD}. Otherwise, exempt the namespace kube-system from that policy."),
+            Self::AlwaysPull { .. } | Self::NoImage { .. } => format!(
+                "{NO_POD}. Otherwise, name an image that the node can pull with `--helper-image IMAGE`. \
+                 Any image works, even one without a shell."),
+            Self::NoFolder { .. } => "Check on the node why the path is missing; a file system may not be \
+                 mounted. If etcd's data is permanently lost, or the path is that of `--aside-dir`, \
+                 create an empty directory with mode 700.".to_owned(),
+            Self::NotStarted { node, .. } => format!("{NO_POD}. To find out why the pod did not start, run:\n  kubectl describe node {node}"),
+            Self::KubeletAway { .. } | Self::NoResponse { .. } | Self::Stays { .. } =>
+                "Completed steps are kept. Before you resume, check the kubelet on the node:\n  \
+                 systemctl status kubelet".to_owned(),
+            Self::NotSeen { .. } => format!(
+                "Since kubeadm 1.33, a kubelet loses its API server when the etcd member on its node \
+                 fails. {NO_POD}. The kubelet must be running; check that on the node:\n  systemctl status kubelet"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answered(code: u16, message: &str) -> KubeError {
+        KubeError::Answered {
+            server: "s".to_owned(),
+            what: "w".to_owned(),
+            code,
+            reason: "Forbidden".to_owned(),
+            message: message.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_missing_right_is_told_from_an_admission() {
+        let of = |message: &str| {
+            HelperPodError::of_request(
+                answered(403, message),
+                "create",
+                "pods",
+                "kube-system",
+                "n1",
+            )
+        };
+        let rbac = of(
+            "pods is forbidden: User \"jane\" cannot create resource \"pods\" in API group \"\" in \
+             the namespace \"kube-system\"",
+        );
+        assert_eq!(rbac.refusal_id(), Some(RefusalId::NoRight));
+        let security =
+            of("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
+        assert_eq!(security.refusal_id(), Some(RefusalId::NotAdmitted));
+        assert!(security.hint().unwrap().contains("enforce=privileged"));
+        for policy in [
+            "pods \"x\" is forbidden: PodSecurityPolicy: unable to admit pod: []",
+            "pods \"x\" is forbidden: unable to validate against any pod security policy: []",
+        ] {
+            let hint = of(policy).hint().unwrap();
+            assert!(hint.contains("podsecuritypolicies.policy"), "{hint}");
+        }
+        let dial = answered(
+            500,
+            "error dialing backend: dial tcp 10.0.0.1:10250: connection refused",
+        );
+        let away = HelperPodError::of_request(dial, "create", "pods/exec", "kube-system", "n1");
+        assert!(away.hint().unwrap().contains("systemctl status kubelet"));
+        let other = HelperPodError::of_request(answered(500, "x"), "create", "pods", "a", "b");
+        assert_eq!(other.refusal_id(), None);
+    }
+}

@@ -1,0 +1,464 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use etcd_api::{Endpoint, EtcdError, Stream};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kube::api::{PostParams, Request};
+use kube::{Api, Resource as _};
+use machine::{Machine, Socket};
+use node_helper::Outcome;
+use serde_json::Value;
+
+use super::removal::{get, is_unseen, remove};
+use super::retry::{PAUSE, may_retry, patiently};
+use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
+use crate::pods::{Execution, exec_agent, log_tail, pod_events};
+use crate::{KubeError, KubeTarget};
+
+/// A kubelet that has the image starts a pod in some seconds; a busy one takes longer.
+const START: Duration = Duration::from_secs(90);
+/// A kubelet that runs says within a second or two that it has seen the pod (`status.startTime`),
+/// long before its container starts.
+const SEEN: Duration = Duration::from_secs(30);
+/// A folder that is there is mounted long before this.
+const MOUNTED: Duration = Duration::from_secs(5);
+/// The container's name.
+const CONTAINER: &str = "helper";
+
+/// A helper pod that runs.
+#[derive(Clone)]
+pub struct HelperPod {
+    target: Arc<KubeTarget>,
+    namespace: String,
+    name: String,
+    node: String,
+}
+
+impl HelperPod {
+    /// Makes it, or takes the one of that name that runs already. It is removed at the end of the
+    /// program unless it is kept.
+    ///
+    /// # Errors
+    /// [`HelperPodError`]; nothing of it is left then.
+    pub async fn start(
+        target: &Arc<KubeTarget>,
+        spec: &HelperPodSpec,
+        program: &[u8],
+    ) -> Result<Self, HelperPodError> {
+        let helper = Self {
+            target: Arc::clone(target),
+            namespace: spec.namespace.clone(),
+            name: spec.name.clone(),
+            node: spec.node.clone(),
+        };
+        match helper.look().await? {
+            Some(found) if is_running(&found) => {
+                cleanup_list::note(target, &spec.namespace, &spec.name, &spec.node);
+                cleanup_list::answered(&spec.namespace, &spec.name);
+                return Ok(helper);
+            }
+            Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
+            None => {}
+        }
+        let wanted = manifest::pod(spec);
+        helper.rehearse(spec, &wanted).await?;
+        cleanup_list::note(target, &spec.namespace, &spec.name, &spec.node);
+        let started = helper.create(spec, &wanted, program).await;
+        if started.is_err() {
+            // The cause is worth more than a failing clean-up's.
+            let _ = helper.remove().await;
+        }
+        started.map(|()| helper)
+    }
+
+    /// Keeps it when the program ends.
+    pub fn keep(&self) {
+        cleanup_list::forget(&self.namespace, &self.name);
+    }
+
+    fn at(&self) -> Execution<'_> {
+        Execution {
+            namespace: &self.namespace,
+            pod: &self.name,
+            container: CONTAINER,
+        }
+    }
+
+    /// Removes one by name, with its ConfigMap, and waits until its container is gone.
+    ///
+    /// # Errors
+    /// It is still there.
+    pub async fn remove_named(
+        target: &Arc<KubeTarget>,
+        namespace: &str,
+        name: &str,
+        node: &str,
+    ) -> Result<(), HelperPodError> {
+        remove(target, namespace, name, node).await
+    }
+
+    /// Removes it, and waits until its container is gone.
+    ///
+    /// # Errors
+    /// It is still there.
+    pub async fn remove(&self) -> Result<(), HelperPodError> {
+        remove(&self.target, &self.namespace, &self.name, &self.node).await
+    }
+
+    /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
+    /// the API server is briefly unavailable.
+    ///
+    /// # Errors
+    /// The API server or the kubelet refuses, or the helper does not start within the deadline.
+    pub async fn machine(
+        &self,
+        agent: &[&str],
+        deadline: Duration,
+    ) -> Result<Arc<dyn Machine>, HelperPodError> {
+        let words = [&[PROGRAM], agent].concat();
+        let began = Instant::now();
+        loop {
+            match exec_agent(&self.target, &self.at(), &words, deadline).await {
+                Ok(machine) => {
+                    cleanup_list::reached(&self.namespace, &self.name, true);
+                    self.target.has_run_helper.store(true, Ordering::Relaxed);
+                    return Ok(machine);
+                }
+                Err(error) if may_retry(&self.target, &error, began) => {
+                    tokio::time::sleep(PAUSE * 2).await;
+                }
+                Err(error) => {
+                    let (namespace, node) = (&self.namespace, &self.node);
+                    let error =
+                        HelperPodError::of_request(error, "create", "pods/exec", namespace, node);
+                    let is_reached = !matches!(error, HelperPodError::KubeletAway { .. });
+                    cleanup_list::reached(namespace, &self.name, is_reached);
+                    return Err(error);
+                }
+            }
+        }
+    }
+
+    /// Connects from the pod's node to an endpoint. Each connection has its own exec, so that a failed
+    /// API server affects only the connections that go through it.
+    pub async fn connect(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let no_route = |why: String| EtcdError::NoRoute {
+            endpoint: endpoint.to_string(),
+            why,
+        };
+        let machine = exec_agent(&self.target, &self.at(), &[PROGRAM, "agent"], START).await;
+        let machine = machine.map_err(|error| no_route(error.to_string()))?;
+        let stream = machine
+            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+            .await;
+        stream.map_err(
+            |error| match EtcdError::from_io(&endpoint.to_string(), &error) {
+                // Most etcd images have no resolver, so this says nothing about the name.
+                EtcdError::Dns { .. } => {
+                    no_route("the helper pod cannot resolve host names".to_owned())
+                }
+                error => error,
+            },
+        )
+    }
+
+    /// The first lines that it wrote itself.
+    ///
+    /// # Errors
+    /// The kubelet does not tell them.
+    pub async fn first_words(&self) -> Result<Vec<Outcome>, HelperPodError> {
+        let began = Instant::now();
+        loop {
+            let read = log_tail(&self.target, &self.at(), 10, false, Duration::from_secs(10)).await;
+            let (lines, error) = match read {
+                Ok(lines) => (lines, None),
+                Err(error) => (Vec::new(), Some(error)),
+            };
+            let said = node_helper::parse(&lines.join("\n")).unwrap_or_default();
+            if !said.is_empty() {
+                return Ok(said);
+            }
+            if began.elapsed() > START {
+                return Err(match error {
+                    Some(error) => error.into(),
+                    None => HelperPodError::NotStarted {
+                        node: self.node.clone(),
+                        seconds: START.as_secs(),
+                        last: "the pod produced no output".to_owned(),
+                    },
+                });
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn look(&self) -> Result<Option<Pod>, HelperPodError> {
+        get(&self.target, &self.namespace, &self.name).await
+    }
+
+    async fn create(
+        &self,
+        spec: &HelperPodSpec,
+        wanted: &Value,
+        program: &[u8],
+    ) -> Result<(), HelperPodError> {
+        if spec.config_map == spec.name {
+            let map = manifest::config_map(&spec.namespace, &spec.config_map, &spec.run, program);
+            self.create_config_map(&spec.config_map, map).await?;
+        }
+        let made = self.ask_for(wanted, &PostParams::default()).await;
+        cleanup_list::answered(&self.namespace, &self.name);
+        match made {
+            // Of a call whose answer was lost.
+            Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
+            Err(error) => return Err(self.refused(error)),
+        }
+        self.wait_running(&spec.image).await
+    }
+
+    /// What rights and admissions say of it, before anything is made; a pod that an admission changes
+    /// so that its image is pulled must never be there.
+    async fn rehearse(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
+        let params = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        let would_be = match self.ask_for(wanted, &params).await {
+            Ok(pod) => pod,
+            Err(error) if is_no_word(&error) => return Ok(()),
+            Err(error) => return Err(self.refused(error)),
+        };
+        if pulls(&would_be) && !spec.may_pull {
+            return Err(HelperPodError::AlwaysPull {
+                node: self.node.clone(),
+                image: spec.image.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Asks for the pod as it is written: a writer of all that a pod can have would be a large part of
+    /// the program.
+    async fn ask_for(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
+        let pods = Request::new(Pod::url_path(&(), Some(&self.namespace)));
+        patiently(&self.target, "the helper pod", || async {
+            let request = pods.create(params, wanted.to_string().into_bytes());
+            let request = request.map_err(kube::Error::BuildRequest)?;
+            self.target.client.request(request).await
+        })
+        .await
+    }
+
+    fn refused(&self, error: KubeError) -> HelperPodError {
+        HelperPodError::of_request(error, "create", "pods", &self.namespace, &self.node)
+    }
+
+    async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
+        let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        let wanted: ConfigMap = object(map, &self.target)?;
+        let params = PostParams::default();
+        let made = patiently(&self.target, "the helper's ConfigMap", || {
+            maps.create(&params, &wanted)
+        })
+        .await;
+        match made {
+            Ok(_) => Ok(()),
+            // An earlier life of the run left it, perhaps with another version of the program.
+            Err(KubeError::Answered { code: 409, .. }) => {
+                let replaced = patiently(&self.target, "the helper's ConfigMap", || {
+                    maps.replace(name, &params, &wanted)
+                })
+                .await;
+                replaced.map(drop).map_err(HelperPodError::from)
+            }
+            Err(error) => Err(HelperPodError::of_request(
+                error,
+                "create",
+                "configmaps",
+                &self.namespace,
+                &self.node,
+            )),
+        }
+    }
+
+    async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
+        let began = Instant::now();
+        let mut last = "the pod was created".to_owned();
+        let mut ask_why = MOUNTED;
+        while began.elapsed() < START {
+            match self.look().await {
+                Ok(Some(pod)) if is_running(&pod) => return Ok(()),
+                Ok(Some(pod)) => {
+                    if let Some(error) = self.hopeless(&pod, image) {
+                        return Err(error);
+                    }
+                    if is_unseen(&pod) && began.elapsed() > SEEN {
+                        return Err(HelperPodError::NotSeen {
+                            node: self.node.clone(),
+                            seconds: SEEN.as_secs(),
+                        });
+                    }
+                    last = state_of(&pod);
+                    if began.elapsed() > ask_why {
+                        ask_why += MOUNTED;
+                        if let Some(why) = self.missing_folder().await {
+                            return Err(HelperPodError::NoFolder {
+                                node: self.node.clone(),
+                                why,
+                            });
+                        }
+                    }
+                }
+                Ok(None) => {
+                    return Err(HelperPodError::Ended {
+                        node: self.node.clone(),
+                        why: "it was deleted by another client".to_owned(),
+                    });
+                }
+                Err(error) => last = error.to_string(),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Err(HelperPodError::NotStarted {
+            node: self.node.clone(),
+            seconds: START.as_secs(),
+            last,
+        })
+    }
+
+    /// The kubelet's word on a folder that is not there: it would try again for ever.
+    async fn missing_folder(&self) -> Option<String> {
+        // Without the right to read events the wait ends by its deadline.
+        let events = pod_events(&self.target, &self.namespace, &self.name).await;
+        let mut failed = events.ok()?.into_iter().filter_map(|event| {
+            let (_, why) = event.message.split_once("hostPath type check failed: ")?;
+            Some(why.to_owned())
+        });
+        failed.next()
+    }
+
+    /// A state out of which it does not come by itself.
+    fn hopeless(&self, pod: &Pod, image: &str) -> Option<HelperPodError> {
+        let status = pod.status.as_ref()?;
+        if status.phase.as_deref() == Some("Failed") {
+            return Some(HelperPodError::Ended {
+                node: self.node.clone(),
+                why: format!(
+                    "{}: {}",
+                    status.reason.as_deref().unwrap_or("Failed"),
+                    status.message.as_deref().unwrap_or("no message")
+                ),
+            });
+        }
+        let waiting = waiting(pod)?;
+        let reason = waiting.0.as_str();
+        if matches!(
+            reason,
+            "ErrImageNeverPull" | "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName"
+        ) {
+            return Some(HelperPodError::NoImage {
+                node: self.node.clone(),
+                image: image.to_owned(),
+                why: reason.to_owned(),
+            });
+        }
+        None
+    }
+}
+
+/// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
+/// plugin/pkg/admission/alwayspullimages/admission.go).
+fn pulls(pod: &Pod) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut policies = containers.filter_map(|container| container.image_pull_policy.as_deref());
+    policies.any(|policy| policy == "Always")
+}
+
+/// Whether the answer to a rehearsal says nothing of the thing itself: the name is still taken, or a
+/// webhook takes no part in rehearsals (k8s apiserver pkg/admission/plugin/webhook/errors).
+fn is_no_word(error: &KubeError) -> bool {
+    matches!(error, KubeError::Answered { code: 409, .. })
+        || matches!(error, KubeError::Answered { message, .. }
+            if message.contains("does not support dry run"))
+}
+
+fn object<T: serde::de::DeserializeOwned>(
+    value: Value,
+    target: &KubeTarget,
+) -> Result<T, KubeError> {
+    // By way of text: that reader is in the program anyway, for the API's answers.
+    serde_json::from_str(&value.to_string()).map_err(|error| KubeError::Other {
+        server: target.server.clone(),
+        what: "the helper pod".to_owned(),
+        why: error.to_string(),
+    })
+}
+
+fn is_running(pod: &Pod) -> bool {
+    let statuses = pod
+        .status
+        .iter()
+        .flat_map(|s| s.container_statuses.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none()
+        && statuses
+            .filter(|status| status.name == CONTAINER)
+            .any(|status| {
+                status
+                    .state
+                    .as_ref()
+                    .is_some_and(|state| state.running.is_some())
+            })
+}
+
+/// Reason and message of what the container waits for.
+fn waiting(pod: &Pod) -> Option<(String, String)> {
+    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let waiting = statuses.first()?.state.as_ref()?.waiting.as_ref()?;
+    Some((
+        waiting.reason.clone().unwrap_or_default(),
+        waiting.message.clone().unwrap_or_default(),
+    ))
+}
+
+fn state_of(pod: &Pod) -> String {
+    if let Some((reason, message)) = waiting(pod) {
+        return format!("{reason} {message}").trim().to_owned();
+    }
+    let phase = pod.status.as_ref().and_then(|s| s.phase.clone());
+    format!("phase {}", phase.unwrap_or_else(|| "unknown".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_admission_that_makes_the_node_pull_is_seen() {
+        for (policy, want) in [("Never", false), ("IfNotPresent", false), ("Always", true)] {
+            let containers = json!([{ "name": CONTAINER, "imagePullPolicy": policy }]);
+            let pod = json!({ "metadata": {}, "spec": { "containers": containers } });
+            let pod: Pod = serde_json::from_value(pod).unwrap();
+            assert_eq!(pulls(&pod), want, "{policy}");
+        }
+    }
+
+    #[test]
+    fn a_webhook_that_does_not_rehearse_forbids_nothing() {
+        let answered = |code, message: &str| KubeError::Answered {
+            server: "s".to_owned(),
+            what: "w".to_owned(),
+            code,
+            reason: "r".to_owned(),
+            message: message.to_owned(),
+        };
+        let webhook = "admission webhook \"a.example\" does not support dry run";
+        assert!(is_no_word(&answered(400, webhook)));
+        let denied = "admission webhook \"a.example\" denied the request: no hostPath";
+        assert!(!is_no_word(&answered(400, denied)));
+    }
+}

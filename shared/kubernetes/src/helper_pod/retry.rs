@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::error::is_missing_right;
+use crate::{KubeError, KubeTarget};
+
+/// Between two looks.
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
+/// How long an API server that does not answer is tried again: where etcd is stopped on one node,
+/// a load balancer sends some calls to the API server there for a moment.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a denial is retried after the user's roles have worked. The API server next to a repaired
+/// member reports itself ready before it knows the roles that were granted during its outage, because
+/// client-go waits up to a minute before it lists them again.
+const STALE_ROLES: Duration = Duration::from_secs(90);
+
+/// Whether a request that was first sent at `began` should be sent again after this error.
+pub(super) fn may_retry(target: &KubeTarget, error: &KubeError, began: Instant) -> bool {
+    let is_denied = matches!(error, KubeError::Answered { code: 403, message, .. } if is_missing_right(message));
+    if is_denied && target.has_run_helper.load(Ordering::Relaxed) {
+        return began.elapsed() < STALE_ROLES;
+    }
+    error.is_passing() && began.elapsed() < PATIENCE
+}
+
+/// Calls again while the API server is out of reach for a moment.
+pub async fn patiently<T, F>(
+    target: &KubeTarget,
+    what: &str,
+    mut call: impl FnMut() -> F,
+) -> Result<T, KubeError>
+where
+    F: Future<Output = Result<T, kube::Error>>,
+{
+    let began = Instant::now();
+    loop {
+        match call().await {
+            Ok(value) => return Ok(value),
+            Err(error) => {
+                let error = KubeError::from_request(&target.server, what, &error);
+                if !may_retry(target, &error, began) {
+                    return Err(error);
+                }
+            }
+        }
+        tokio::time::sleep(PAUSE * 2).await;
+    }
+}

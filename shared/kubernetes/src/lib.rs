@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Logs in to the Kubernetes API, finds etcd in its objects, and runs commands in pods.
+
+mod client;
+mod discovery;
+pub mod helper_pod;
+pub mod model;
+pub mod pods;
+mod rbac;
+
+pub use client::error::KubeError;
+pub use client::kubeconfig::{CurrentContext, Fleet, context_names, current_context};
+pub use client::login::{KubeLogin, KubeTarget, Selection};
+pub use client::readiness::{is_ready, lives_without_etcd};
+pub use discovery::{KubernetesFound, etcd_node_names, observe};
+pub use model::{EtcdPod, etcd_pod, pod_from_yaml};
+pub use rbac::cluster_roles;

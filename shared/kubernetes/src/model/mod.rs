@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Extracts the facts about etcd from Pod and Node objects, without I/O.
+
+mod command_line;
+mod discovered;
+mod nodes;
+pub(crate) mod objects;
+pub(crate) mod pod;
+mod pod_yaml;
+
+pub use discovered::{Discovered, Runs};
+pub(crate) use nodes::{host_addresses, node_facts};
+pub(crate) use objects::ApiObjects;
+pub use pod::{EtcdPod, etcd_pod};
+pub use pod_yaml::pod_from_yaml;

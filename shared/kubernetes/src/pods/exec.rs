@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
+use kube::Api;
+use kube::api::{AttachParams, AttachedProcess};
+use machine::{Machine, over_agent};
+use tokio::io::AsyncReadExt as _;
+use tokio::time::timeout;
+
+use crate::{KubeError, KubeTarget};
+
+/// How much of each stream waits in memory.
+const BUFFER_BYTES: usize = 256 * 1024;
+
+/// What a program in a pod left behind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExecOutput {
+    /// What it wrote to stdout.
+    pub stdout: Vec<u8>,
+    /// What it wrote to stderr.
+    pub stderr: String,
+    /// Its exit code; nothing where the runtime could not start it.
+    pub code: Option<i32>,
+    /// What the API server said of its end.
+    pub message: String,
+}
+
+impl ExecOutput {
+    /// Whether it ended with 0.
+    pub fn success(&self) -> bool {
+        self.code == Some(0)
+    }
+}
+
+/// A program that runs in a container of a pod.
+pub struct Execution<'a> {
+    /// Namespace.
+    pub namespace: &'a str,
+    /// Pod.
+    pub pod: &'a str,
+    /// Container.
+    pub container: &'a str,
+}
+
+impl Execution<'_> {
+    fn what(&self) -> String {
+        format!("an exec in pod {}/{}", self.namespace, self.pod)
+    }
+
+    async fn within<T>(
+        &self,
+        target: &KubeTarget,
+        deadline: Duration,
+        call: impl Future<Output = Result<T, KubeError>>,
+    ) -> Result<T, KubeError> {
+        timeout(deadline, call).await.unwrap_or_else(|_| {
+            Err(KubeError::TimedOut {
+                server: target.server.clone(),
+                what: self.what(),
+                seconds: deadline.as_secs(),
+            })
+        })
+    }
+
+    /// Waits for the exit code and the message that end the exec.
+    async fn ended(
+        &self,
+        target: &KubeTarget,
+        status: Option<impl Future<Output = Option<Status>>>,
+    ) -> Result<(Option<i32>, String), KubeError> {
+        let status = OptionFuture::from(status).await.flatten();
+        let (code, message) = outcome(status.as_ref());
+        if code.is_none() && is_undialled(&message) {
+            // This is how older API servers report it.
+            return Err(KubeError::Answered {
+                server: target.server.clone(),
+                what: self.what(),
+                code: 500,
+                reason: "InternalError".to_owned(),
+                message: format!("error dialing backend: {message}"),
+            });
+        }
+        Ok((code, message))
+    }
+}
+
+async fn start(
+    target: &KubeTarget,
+    at: &Execution<'_>,
+    words: &[&str],
+    stdin: bool,
+) -> Result<AttachedProcess, KubeError> {
+    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), at.namespace);
+    let params = AttachParams::default()
+        .container(at.container)
+        .stdin(stdin)
+        .stdout(true)
+        .stderr(true)
+        .tty(false)
+        .max_stdin_buf_size(BUFFER_BYTES)
+        .max_stdout_buf_size(BUFFER_BYTES)
+        .max_stderr_buf_size(BUFFER_BYTES);
+    pods.exec(at.pod, words.iter().copied(), &params)
+        .await
+        .map_err(|error| KubeError::from_request(&target.server, &at.what(), &error))
+}
+
+/// Starts the node helper with the command line `words`, which must make it an agent.
+///
+/// # Errors
+/// The API server or the kubelet refuses, or the helper does not start within the deadline.
+pub async fn exec_agent(
+    target: &KubeTarget,
+    at: &Execution<'_>,
+    words: &[&str],
+    deadline: Duration,
+) -> Result<Arc<dyn Machine>, KubeError> {
+    let connect = async {
+        let mut process = start(target, at, words, true).await?;
+        let status = process.take_status();
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        // Dropping the process closes the exec, so this task owns it until either side is done.
+        tokio::spawn(async move {
+            let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
+            let (mut input, mut output) = tokio::io::split(far);
+            tokio::select! {
+                copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
+                copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
+            }
+        });
+        let (stdout, stdin) = tokio::io::split(near);
+        let name = format!("pod {}/{}", at.namespace, at.pod);
+        match over_agent(name, stdout, stdin).await {
+            Ok(machine) => Ok(machine),
+            Err(error) => Err(KubeError::Other {
+                server: target.server.clone(),
+                what: at.what(),
+                why: format!("{error}: {}", at.ended(target, status).await?.1),
+            }),
+        }
+    };
+    at.within(target, deadline, connect).await
+}
+
+/// Runs a program to its end, without input.
+///
+/// # Errors
+/// The API server or the kubelet refuses, or the program does not end within the deadline.
+pub async fn exec(
+    target: &KubeTarget,
+    at: &Execution<'_>,
+    words: &[&str],
+    deadline: Duration,
+) -> Result<ExecOutput, KubeError> {
+    let run = async {
+        let mut process = start(target, at, words, false).await?;
+        let status = process.take_status();
+        let (stdout, stderr) = (process.stdout(), process.stderr());
+        let read_out = async {
+            let mut bytes = Vec::new();
+            if let Some(mut stdout) = stdout {
+                let _ = stdout.read_to_end(&mut bytes).await;
+            }
+            bytes
+        };
+        let read_err = async {
+            let mut bytes = Vec::new();
+            if let Some(mut stderr) = stderr {
+                let _ = stderr.read_to_end(&mut bytes).await;
+            }
+            String::from_utf8_lossy(&bytes).into_owned()
+        };
+        let (stdout, stderr) = tokio::join!(read_out, read_err);
+        let (code, message) = at.ended(target, status).await?;
+        Ok(ExecOutput {
+            stdout,
+            stderr,
+            code,
+            message,
+        })
+    };
+    at.within(target, deadline, run).await
+}
+
+/// Whether the API server did not reach the kubelet, so that nothing was run. From 1.30 on it takes the
+/// connection first and says so in its stream (kubernetes apimachinery/pkg/util/httpstream/wsstream).
+fn is_undialled(message: &str) -> bool {
+    message.contains("error sending request")
+        && (message.contains("dial tcp") || message.contains("No agent available"))
+}
+
+/// The exit code and the words of the status that ends an exec
+/// (k8s.io/apimachinery Status with the cause `ExitCode`).
+fn outcome(status: Option<&Status>) -> (Option<i32>, String) {
+    let Some(status) = status else {
+        return (None, "it ended without a status".to_owned());
+    };
+    if status.status.as_deref() == Some("Success") {
+        return (Some(0), String::new());
+    }
+    let causes = status
+        .details
+        .iter()
+        .flat_map(|d| d.causes.iter().flatten());
+    let code = causes
+        .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
+        .find_map(|cause| cause.message.as_ref()?.parse().ok());
+    (code, status.message.clone().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_kubelet_that_is_away_is_told_from_a_program_that_ended() {
+        assert!(is_undialled(
+            "Internal error occurred: error sending request: Post \"https://10.0.0.2:10250/exec/x\": dial \
+             tcp 10.0.0.2:10250: connect: connection refused"
+        ));
+        // That one may have run.
+        assert!(!is_undialled(
+            "Internal error occurred: error sending request: EOF"
+        ));
+        assert!(!is_undialled("command terminated with non-zero exit code"));
+    }
+
+    #[test]
+    fn exit_codes_are_told_from_programs_that_never_ran() {
+        let read = |value| outcome(Some(&serde_json::from_value::<Status>(value).unwrap()));
+        assert_eq!(read(json!({"status": "Success"})), (Some(0), String::new()));
+        let ended = json!({"status": "Failure", "reason": "NonZeroExitCode",
+            "message": "command terminated with non-zero exit code",
+            "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}});
+        assert_eq!(read(ended).0, Some(3));
+        let absent =
+            json!({"status": "Failure", "message": "exec: \"sh\": executable file not found"});
+        assert_eq!(read(absent).0, None);
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! How a container last ended, and which cgroup driver the runtime uses.
+
+use diagnosis::model::{CgroupDriver, Termination};
+use jiff::Timestamp;
+use serde_json::Value;
+use tokio::time::timeout;
+use tonic::transport::Channel;
+
+use super::client::{SOCKETS, TIMEOUT, call, connect, list};
+use super::wire::{
+    ContainerStatusResponse, EXITED, IdRequest, PodSandboxStatusResponse, SANDBOX_READY,
+    StatusRequest, StatusResponse,
+};
+use crate::Machine;
+
+pub struct Inspection {
+    pub last_termination: Option<Termination>,
+    /// Whether the sandbox of that container is still running.
+    pub has_kept_sandbox: bool,
+    /// The driver in effect, which a configuration file may not show. Only containerd reports it here.
+    pub cgroup_driver: Option<CgroupDriver>,
+    /// Whether it tells the kubelet its driver, as containerd 2 does.
+    pub reports_driver: bool,
+}
+
+/// Asks the first runtime that answers about the containers with these labels.
+pub async fn inspect(machine: &dyn Machine, labels: &[(&str, &str)]) -> Option<Inspection> {
+    for socket in SOCKETS {
+        let query = async { inspect_on(&connect(machine, socket).await?, labels).await };
+        if let Ok(Some(inspection)) = timeout(TIMEOUT, query).await {
+            return Some(inspection);
+        }
+    }
+    None
+}
+
+async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspection> {
+    let exited = list(channel, EXITED, labels).await?.containers;
+    let last = exited
+        .into_iter()
+        .max_by_key(|container| container.created_at);
+    let (id, sandbox) = last
+        .map(|last| (last.id, last.pod_sandbox_id))
+        .unwrap_or_default();
+    let (container, sandbox, status, config) = tokio::join!(
+        call::<_, ContainerStatusResponse>(channel, "ContainerStatus", IdRequest { id }),
+        call::<_, PodSandboxStatusResponse>(channel, "PodSandboxStatus", IdRequest { id: sandbox }),
+        call::<_, StatusResponse>(channel, "Status", StatusRequest { verbose: true }),
+        call::<_, ()>(channel, "RuntimeConfig", ()),
+    );
+    let time = |nanoseconds: i64| Timestamp::from_nanosecond(nanoseconds.into()).ok();
+    Some(Inspection {
+        last_termination: container
+            .and_then(|it| it.status)
+            .map(|status| Termination {
+                exit_code: status.exit_code.into(),
+                reason: Some(status.reason),
+                started_at: time(status.started_at),
+                finished_at: time(status.finished_at),
+                ..Termination::default()
+            }),
+        has_kept_sandbox: sandbox
+            .and_then(|it| it.status)
+            .is_some_and(|it| it.state == SANDBOX_READY),
+        cgroup_driver: status.and_then(|status| driver(status.info.get("config")?)),
+        reports_driver: config.is_some(),
+    })
+}
+
+/// The configuration can hold registry passwords, so nothing else is kept.
+fn driver(config: &str) -> Option<CgroupDriver> {
+    let config: Value = serde_json::from_str(config).ok()?;
+    let containerd = &config["containerd"];
+    let runtime = containerd["runtimes"].get(containerd["defaultRuntimeName"].as_str()?)?;
+    // The second setting is that of the runtime which containerd 2 has removed.
+    Some(
+        match runtime["options"]["SystemdCgroup"] == true || config["systemdCgroup"] == true {
+            true => CgroupDriver::Systemd,
+            false => CgroupDriver::Cgroupfs,
+        },
+    )
+}

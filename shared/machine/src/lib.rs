@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A machine's files, processes, commands and sockets, on this machine or over ssh.
+
+mod agent;
+pub mod cri;
+mod interface;
+#[cfg(target_os = "linux")]
+mod local;
+mod remote;
+pub mod ssh;
+pub mod systemd;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests;
+
+use std::sync::Arc;
+
+pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata, Socket};
+#[cfg(target_os = "linux")]
+pub use local::LocalMachine;
+use node_helper::HelperSource;
+pub use node_helper::long_version;
+pub use remote::over_agent;
+
+/// This machine, if it runs Linux and can therefore be an etcd node.
+pub fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
+    #[cfg(target_os = "linux")]
+    return Some(Arc::new(LocalMachine::new(helper.clone())));
+    #[cfg(not(target_os = "linux"))]
+    {
+        let _ = helper;
+        None
+    }
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use async_trait::async_trait;
+use etcd_api::Stream;
+use node_helper::HelperSource;
+use rustix::fs::{MemfdFlags, memfd_create};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::process::Command;
+use tokio::sync::OnceCell;
+
+use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
+
+/// The machine that this program runs on, with the rights of its user.
+pub struct LocalMachine {
+    root: PathBuf,
+    source: HelperSource,
+    helper: OnceCell<File>,
+}
+
+impl LocalMachine {
+    /// The helper is loaded from `source` when it is first needed.
+    pub fn new(source: HelperSource) -> Self {
+        Self {
+            root: PathBuf::from("/"),
+            source,
+            helper: OnceCell::new(),
+        }
+    }
+
+    /// A machine whose files, `/proc` included, are below `root`.
+    pub fn below(root: &std::path::Path) -> Self {
+        Self {
+            root: root.to_owned(),
+            ..Self::new(HelperSource::default())
+        }
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.root.join(path.trim_start_matches('/'))
+    }
+
+    /// The helper runs from memory, because every directory may be read-only or `noexec`.
+    async fn helper(&self, arguments: &[&str]) -> io::Result<Command> {
+        let load = async || {
+            let binary = self.source.program(std::env::consts::ARCH);
+            // Kernels before 6.3 reject EXEC. Later ones can require it (vm.memfd_noexec).
+            let memory = memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC | MemfdFlags::EXEC)
+                .or_else(|_| memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC))?;
+            let mut file = File::from(memory);
+            file.write_all(&binary.map_err(io::Error::other)?)?;
+            io::Result::Ok(file)
+        };
+        let file = self.helper.get_or_try_init(load).await?;
+        let mut command = Command::new(format!("/proc/self/fd/{}", file.as_raw_fd()));
+        command.arg0(HELPER_NAME).args(arguments);
+        command.env_clear().current_dir("/");
+        Ok(command)
+    }
+}
+
+#[async_trait]
+impl Machine for LocalMachine {
+    fn name(&self) -> &str {
+        "this machine"
+    }
+
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    fn check_connection(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        let mut file = File::open(self.path(path))?;
+        file.seek(SeekFrom::Start(offset))?;
+        let mut bytes = Vec::new();
+        file.take(limit).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    async fn metadata(&self, path: &str) -> io::Result<Metadata> {
+        let stat = fs::metadata(self.path(path))?;
+        Ok(Metadata {
+            size_bytes: stat.len(),
+            mode: stat.mode(),
+            modified_seconds: stat.mtime(),
+            modified_nanoseconds: stat.mtime_nsec().try_into().unwrap_or_default(),
+            changed_seconds: stat.ctime(),
+        })
+    }
+
+    async fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let mut names = fs::read_dir(self.path(directory))?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect::<io::Result<Vec<_>>>()?;
+        names.sort();
+        Ok(names)
+    }
+
+    async fn real_path(&self, path: &str) -> io::Result<String> {
+        Ok(fs::canonicalize(self.path(path))?.display().to_string())
+    }
+
+    async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
+        let mut ids = Vec::new();
+        for name in self.list("/proc").await? {
+            let Ok(pid) = name.parse() else { continue };
+            let command = <dyn Machine>::process_strings(self, pid, "cmdline").await;
+            let program = command.first().and_then(|path| path.rsplit('/').next());
+            if program.is_some_and(|program| programs.contains(&program)) {
+                ids.push(pid);
+            }
+        }
+        ids.sort_unstable();
+        Ok(ids)
+    }
+
+    async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
+        let mut env = Command::new("/usr/bin/env");
+        output(env.arg("LC_ALL=C").args(command).stdin(Stdio::null())).await
+    }
+
+    async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>> {
+        Ok(match socket {
+            Socket::Tcp(host, port) => {
+                let stream = TcpStream::connect((host, port)).await?;
+                stream.set_nodelay(true)?;
+                Box::new(stream)
+            }
+            Socket::Unix(path) => Box::new(UnixStream::connect(self.path(path)).await?),
+        })
+    }
+
+    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+        let mut stdin = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
+        stdin.write_all(input)?;
+        stdin.rewind()?;
+        output(self.helper(arguments).await?.stdin(stdin)).await
+    }
+
+    async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String> {
+        let mut command = self.helper(arguments).await?;
+        // A process group of its own keeps Ctrl-C away from it.
+        command.process_group(0);
+        command.stdin(Stdio::null()).stderr(Stdio::null());
+        let mut line = String::new();
+        if let Some(stdout) = command.stdout(Stdio::piped()).spawn()?.stdout {
+            BufReader::new(stdout).read_line(&mut line).await?;
+        }
+        Ok(line)
+    }
+}
+
+async fn output(command: &mut Command) -> io::Result<CommandOutput> {
+    let output = command.kill_on_drop(true).output().await?;
+    Ok(CommandOutput {
+        code: output.status.code(),
+        stdout: output.stdout,
+        stderr: output.stderr,
+    })
+}

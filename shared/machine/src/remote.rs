@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use etcd_api::Stream;
+use node_helper::{Outcome, frames};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
+};
+use tokio::process::Child;
+use tokio::sync::OnceCell;
+
+use super::agent::{Agent, RemoteProcess};
+use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
+
+const PATH: &str =
+    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin:/snap/bin";
+
+/// A machine on which the node helper runs as an agent, as root.
+pub(super) struct RemoteMachine {
+    name: String,
+    agent: Agent,
+    /// Killed on drop, which ends the agent.
+    pub _ssh: Option<Child>,
+    /// Set once the helper has started a copy of itself. This is only checked over ssh.
+    can_detach: OnceCell<()>,
+}
+
+impl RemoteMachine {
+    pub fn new(name: String, agent: Agent, ssh: Option<Child>) -> Self {
+        Self {
+            name,
+            agent,
+            can_detach: OnceCell::new_with(ssh.is_none().then_some(())),
+            _ssh: ssh,
+        }
+    }
+
+    fn lost(&self) -> io::Error {
+        let message = format!("the connection to {} was lost", self.name);
+        io::Error::new(ErrorKind::ConnectionAborted, message)
+    }
+
+    async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
+        let encoded = node_helper::arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
+        self.agent.start(&encoded).await.ok_or_else(|| self.lost())
+    }
+
+    async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+        let mut process = self.start(arguments).await?;
+        // If the process stops reading, its exit code gives the reason.
+        let _ = process.stdio.write_all(input).await;
+        let mut output = CommandOutput::default();
+        process.stdio.read_to_end(&mut output.stdout).await?;
+        while let Some(bytes) = process.stderr.recv().await {
+            output.stderr.extend(bytes);
+        }
+        let code = process.exit.await?.ok_or_else(|| self.lost())?;
+        output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
+        Ok(output)
+    }
+
+    /// A repair locks the database from a detached helper, but only after it has stopped etcd. A node
+    /// that forbids this, as fapolicyd's default rules do, must fail before that.
+    async fn check_detach(&self) -> io::Result<()> {
+        let output = self
+            .output(&["detach", HELPER_NAME, "version"], &[])
+            .await?;
+        if !output.stdout.is_empty() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "the node helper cannot execute itself, which it must do to lock the database: {}. \
+             Check whether a policy on the node forbids it, for example with \
+             `systemctl status fapolicyd`",
+            failure(&output.stderr)
+        )))
+    }
+
+    async fn query(&self, arguments: &[&str]) -> io::Result<Vec<u8>> {
+        let output = self.output(arguments, &[]).await?;
+        match output.code {
+            Some(0) => Ok(output.stdout),
+            _ => Err(failure(&output.stderr)),
+        }
+    }
+
+    async fn names(&self, arguments: &[&str]) -> io::Result<Vec<String>> {
+        let bytes = self.query(arguments).await?;
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(text.split_terminator('\0').map(str::to_owned).collect())
+    }
+
+    async fn dial(&self, arguments: &[&str]) -> io::Result<Box<dyn Stream>> {
+        let mut process = self.start(arguments).await?;
+        let line = process.stderr.recv().await.unwrap_or_default();
+        self.check_connection()?;
+        match node_helper::parse(&String::from_utf8_lossy(&line)).as_deref() {
+            Ok([Outcome::Connect { .. }]) => Ok(Box::new(process.stdio)),
+            _ => Err(failure(&line)),
+        }
+    }
+
+    /// The helper has no resolver, so the node's own is asked.
+    async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        if let Ok(address) = host.parse() {
+            return Ok(vec![address]);
+        }
+        let output = self.run(&["getent", "ahosts", host]).await?;
+        let mut addresses: Vec<IpAddr> = String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .filter_map(|line| line.split_whitespace().next()?.parse().ok())
+            .collect();
+        addresses.dedup();
+        Ok(addresses)
+    }
+}
+
+#[async_trait]
+impl Machine for RemoteMachine {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    fn check_connection(&self) -> io::Result<()> {
+        match self.agent.is_connected() {
+            true => Ok(()),
+            false => Err(self.lost()),
+        }
+    }
+
+    async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
+        let (offset, limit) = (offset.to_string(), limit.to_string());
+        self.query(&["cat", path, &offset, &limit]).await
+    }
+
+    async fn metadata(&self, path: &str) -> io::Result<Metadata> {
+        let line = self.query(&["metadata", path]).await?;
+        Ok(serde_json::from_slice(&line)?)
+    }
+
+    async fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let mut names = self.names(&["list", directory]).await?;
+        names.sort();
+        Ok(names)
+    }
+
+    async fn real_path(&self, path: &str) -> io::Result<String> {
+        String::from_utf8(self.query(&["real-path", path]).await?).map_err(io::Error::other)
+    }
+
+    async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
+        let names = self.names(&[&["processes"], programs].concat()).await?;
+        let mut ids: Vec<u32> = names.iter().filter_map(|id| id.parse().ok()).collect();
+        ids.sort_unstable();
+        Ok(ids)
+    }
+
+    async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
+        let env = ["exec", "/usr/bin/env", "-i", PATH, "LC_ALL=C"];
+        let arguments = [&["buffer", "0", "--"], &env[..], command].concat();
+        self.output(&arguments, &[]).await
+    }
+
+    async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>> {
+        let (host, port) = match socket {
+            Socket::Unix(path) => return self.dial(&["connect", path]).await,
+            Socket::Tcp(host, port) => (host, port.to_string()),
+        };
+        // The standard library's wording, by which callers recognize a DNS failure.
+        let mut last = io::Error::other(format!("failed to lookup address on {}", self.name));
+        for address in self.resolve(host).await? {
+            match self.dial(&["connect", &address.to_string(), &port]).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
+    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+        let check = || self.check_detach();
+        self.can_detach.get_or_try_init(check).await?;
+        let length = input.len().to_string();
+        let arguments = [&["buffer", &length, "--"], arguments].concat();
+        self.output(&arguments, input).await
+    }
+
+    async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String> {
+        let arguments = [&["detach", HELPER_NAME], arguments].concat();
+        let process = self.start(&arguments).await?;
+        let mut line = String::new();
+        BufReader::new(process.stdio).read_line(&mut line).await?;
+        self.check_connection()?;
+        Ok(line)
+    }
+}
+
+/// The error that the helper reported on stderr.
+fn failure(stderr: &[u8]) -> io::Error {
+    match node_helper::parse(&String::from_utf8_lossy(stderr)).as_deref() {
+        Ok([Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
+        _ => io::Error::other("the node helper was killed"),
+    }
+}
+
+/// The machine behind the standard streams of a node helper that was started as `agent`.
+pub async fn over_agent(
+    name: String,
+    stdout: impl AsyncRead + Send + Unpin + 'static,
+    stdin: impl AsyncWrite + Send + Unpin + 'static,
+) -> io::Result<Arc<dyn Machine>> {
+    let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
+    (&mut stdout).take(500).read_until(b'\n', &mut line).await?;
+    if line != frames::GREETING.as_bytes() {
+        return Err(io::Error::other(format!(
+            "the node helper could not run, or is from another release; it printed {:?}",
+            String::from_utf8_lossy(&line).trim()
+        )));
+    }
+    let agent = Agent::new(stdout, stdin);
+    Ok(Arc::new(RemoteMachine::new(name, agent, None)))
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::fmt;
+use std::net::Ipv6Addr;
+use std::str::FromStr;
+
+/// `[ssh://][USER@]HOST[:PORT]`. The host may be an alias in the user's ssh configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Destination {
+    pub user: Option<String>,
+    /// An IPv6 address has no brackets here.
+    pub host: String,
+    pub port: Option<u16>,
+}
+
+impl Destination {
+    /// The arguments that select it on ssh's command line.
+    pub fn arguments(&self) -> Vec<String> {
+        let port = self.port.map(|port| ["-p".to_owned(), port.to_string()]);
+        let target = format!("{}{}", self.user_prefix(), self.host);
+        port.into_iter().flatten().chain([target]).collect()
+    }
+
+    /// Replaces the host. Host names also come from the cluster, so they are checked here.
+    pub fn with_host(&self, host: &str) -> Result<Self, String> {
+        if !is_plain(host, ":") {
+            return Err(format!("{host:?} is not a valid host name"));
+        }
+        Ok(Self {
+            host: host.to_owned(),
+            ..self.clone()
+        })
+    }
+
+    fn user_prefix(&self) -> String {
+        let user = self.user.as_ref();
+        user.map(|user| format!("{user}@")).unwrap_or_default()
+    }
+}
+
+/// ssh would read a leading dash as an option, and passes names to a shell in `ProxyCommand`.
+fn is_plain(text: &str, also_allowed: &str) -> bool {
+    let is_allowed =
+        |c: char| c.is_alphanumeric() || "-_.+".contains(c) || also_allowed.contains(c);
+    !text.is_empty() && !text.starts_with('-') && text.chars().all(is_allowed)
+}
+
+impl FromStr for Destination {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.strip_prefix("ssh://").unwrap_or(text);
+        let (user, address) = match text.rsplit_once('@') {
+            Some((user, address)) => (Some(user), address),
+            None => (None, text),
+        };
+        if user.is_some_and(|user| !is_plain(user, "@\\")) {
+            return Err("the user name is not valid; expected [USER@]HOST[:PORT]".to_owned());
+        }
+        let is_only_host = address.ends_with(']') || address.parse::<Ipv6Addr>().is_ok();
+        let (host, port) = match address.rsplit_once(':').filter(|_| !is_only_host) {
+            Some((host, port)) => match port.parse() {
+                Ok(port @ 1..) => (host, Some(port)),
+                _ => return Err("the port must be a number from 1 to 65535".to_owned()),
+            },
+            None => (address, None),
+        };
+        let bare = host
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        let login = Self {
+            user: user.map(str::to_owned),
+            host: String::new(),
+            port,
+        };
+        login.with_host(bare.unwrap_or(host))
+    }
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host.contains(':') {
+            true => write!(f, "ssh://{}[{}]", self.user_prefix(), self.host)?,
+            false => write!(f, "ssh://{}{}", self.user_prefix(), self.host)?,
+        }
+        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+    }
+}

@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use cli::output::Printer;
+use cli::system::may_prompt;
+use console::Term;
+use futures_util::future::OptionFuture;
+use node_helper::{HelperSource, frames};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+
+use super::destination::Destination;
+use super::error::{LoginError, last_line};
+use super::job::Job;
+use super::options::SshOptions;
+use crate::agent::Agent;
+use crate::interface::Machine;
+use crate::remote::RemoteMachine;
+
+// The scripts assemble these markers from parts, because sudo repeats a command that it refuses.
+const LOGGED_IN: &str = "kubectl-etcd:login\n";
+const PASSWORD_PROMPT: &str = "kubectl-etcd:password:";
+const HAS_TERMINAL: &str = "kubectl-etcd:terminal\n";
+const IS_ROOT: &str = "kubectl-etcd:root=";
+
+/// Runs the script in `$0` as root, with the sudo option in `$1`. With `-n`, only `sudo -v` can tell
+/// a user who needs a password from one who has no rights. If sudo requires a terminal, `script`
+/// provides one and runs `$2`.
+///
+/// All scripts are one line without `'`, `\` or `!`, so that fish and csh pass them on unchanged.
+const BECOME_ROOT: &str = "m=kubectl-etcd; exec 2>&1; echo $m:login; export LC_ALL=C; \
+    [ \"$(id -u)\" = 0 ] && exec sh -c \"$0\"; \
+    sudo $1 -p $m:password: sh -c \"$0\" && exit; v=$(sudo -n -v 2>&1); \
+    case $v in *\"must have a tty\"*) \
+    m=$m h=$0 o=$1 SHELL=/bin/sh script -qc \"$2\" /dev/null 3<&0 4>&1 </dev/null >/dev/null;; \
+    *) [ $1 = -S ] || echo \"$v\";; esac";
+
+/// The terminal is only sudo's controlling terminal. The helper's stream stays on ssh's pipes, where
+/// no line discipline can change it.
+const SUDO_WITH_TERMINAL: &str = "exec <&3 >&4 2>&4 3<&- 4>&-; echo $m:terminal; \
+    sudo $o -p $m:password: sh -c \"$h\" || [ $o = -S ] || sudo -n -v";
+
+/// Receives the helper and runs it. Root creates its file where no other user can replace it, and
+/// unlinks it before the first byte is written, so nothing is left however the session ends.
+/// Running a one-line script from the file first rules out full and `noexec` file systems.
+const START_HELPER: &str = "m=kubectl-etcd; cd /; echo $m:root=$(uname -m); read n || exit; \
+    for d in /run /dev/shm /var/lib /root /tmp; do \
+    [ -O $d ] || continue; case $d in /dev/shm|/tmp) [ -k $d ] || continue;; esac; \
+    f=$(mktemp $d/.$m.XXXXXXXXXX) || continue; \
+    exec 4<$f; rm -f $f; f=/proc/self/fd/4; \
+    chmod 700 $f && echo : >$f && $f || continue; \
+    head -c $n >$f && [ $(wc -c <$f) = $n ] && exec $f agent; exit 1; \
+    done; echo /run, /dev/shm, /var/lib, /root and /tmp are all full, read-only or noexec";
+
+/// The most that banners and shell profiles may print.
+const MAX_NOISE_BYTES: usize = 1 << 20;
+/// The time for each stage after connecting. sudo can wait this long for DNS or a directory service.
+const STAGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Held during a prompt, so that only one is shown at a time. It keeps the sudo password.
+static TERMINAL: Mutex<Option<String>> = Mutex::const_new(None);
+
+/// Opens one connection to the node. Host key checking is left to the user's ssh configuration.
+///
+/// If `give_up` completes before ssh has connected or asked a question, its text is the error.
+pub async fn log_in(
+    destination: &Destination,
+    helper: &HelperSource,
+    connect_timeout: Duration,
+    give_up: impl Future<Output = String>,
+) -> Result<Arc<dyn Machine>, ShownError> {
+    // Nodes are tried in parallel without prompts. Those that need an answer then take turns.
+    let mut options = SshOptions::new(connect_timeout);
+    let mut give_up = Some(give_up);
+    loop {
+        match attempt(destination, helper, options, give_up.take()).await {
+            Ok(machine) => return Ok(Arc::new(machine)),
+            Err(error) => match options.after(&error, may_prompt()) {
+                Some(next) => options = next,
+                None => return Err(error.explain(destination)),
+            },
+        }
+    }
+}
+
+/// Names the node after a second. Without a terminal nothing is printed, so that cron sends no mail.
+pub async fn announce_wait(destination: &Destination, printer: Option<Printer>) {
+    if let Some(printer) = printer.filter(|_| Term::stderr().is_term()) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let _turn = TERMINAL.lock().await;
+        printer.note(&format!("waiting for {destination}"));
+    }
+}
+
+async fn attempt(
+    destination: &Destination,
+    helper: &HelperSource,
+    options: SshOptions,
+    give_up: Option<impl Future<Output = String>>,
+) -> Result<RemoteMachine, LoginError> {
+    let (ssh, mut shell) = connect(destination, options, give_up).await?;
+    shell.become_root(destination).await?;
+    shell.start_agent(helper).await?;
+    let agent = Agent::new(shell.stdout, shell.stdin);
+    Ok(RemoteMachine::new(
+        destination.to_string(),
+        agent,
+        Some(ssh),
+    ))
+}
+
+/// Starts ssh and waits until our script runs on the node.
+async fn connect(
+    destination: &Destination,
+    options: SshOptions,
+    give_up: Option<impl Future<Output = String>>,
+) -> Result<(Child, RemoteShell), LoginError> {
+    let sudo_option = if may_prompt() { "-S" } else { "-n" };
+    let scripts = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
+    let mut command = options.command(destination);
+    command
+        .arg(base::shell::join(
+            ["exec", "sh", "-c"].into_iter().chain(scripts),
+        ))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    let (_turn, started) = match options.is_interactive {
+        true => (Some(TERMINAL.lock().await), Job::with_prompts(command)),
+        false => (None, Job::without_prompts(command)),
+    };
+    let (mut ssh, job) = started.map_err(|error| LoginError::NoSshClient(error.to_string()))?;
+    let (Some(stdin), Some(stdout), Some(stderr)) =
+        (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take())
+    else {
+        return Err(LoginError::NoSshClient("it has no pipes".to_owned()));
+    };
+    let mut stderr = collect(stderr);
+    let mut shell = RemoteShell {
+        stdin,
+        stdout: BufReader::with_capacity(frames::MAX_PAYLOAD, stdout),
+        timeout: options.connect_timeout + STAGE_TIMEOUT,
+    };
+    let login = tokio::select! {
+        login = shell.read_until(&[LOGGED_IN]) => login,
+        () = shared_connection_timeout(destination, options) => {
+            Err(LoginError::SharedConnectionSilent)
+        }
+        Some(reason) = OptionFuture::from(give_up) => Err(LoginError::Unreachable(reason)),
+    };
+    let error = match login {
+        Ok(Ok(_)) => return Ok((ssh, shell)),
+        Ok(Err(stdout)) => {
+            // A ControlPersist master can keep stderr open after ssh has exited.
+            let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
+            // Cloud images answer a login as root with the right user name, on stdout.
+            match stdout.trim() {
+                "" => LoginError::from_ssh(&stderr.borrow()),
+                text => LoginError::Denied(last_line(text)),
+            }
+        }
+        Err(error) => error,
+    };
+    job.abort(ssh).await;
+    Err(error)
+}
+
+/// Completes after the connect timeout if the login uses a connection that the user has open. ssh
+/// applies neither that timeout nor our keepalives to it, and it can be dead after a network change.
+async fn shared_connection_timeout(destination: &Destination, options: SshOptions) {
+    if options.may_share {
+        // An ssh that connects by itself reports its own timeout first.
+        tokio::time::sleep(options.connect_timeout + Duration::from_secs(1)).await;
+        let check = Command::new("ssh")
+            .args(["-O", "check"])
+            .args(destination.arguments())
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .kill_on_drop(true)
+            .status();
+        if check.await.is_ok_and(|status| status.success()) {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Reads ssh's stderr for as long as it is open, so that ssh never blocks on it.
+fn collect(mut stderr: ChildStderr) -> watch::Receiver<String> {
+    let (text, receiver) = watch::channel(String::new());
+    tokio::spawn(async move {
+        let mut buffer = [0; 4096];
+        while let Ok(read @ 1..) = stderr.read(&mut buffer).await {
+            if text.borrow().len() < MAX_NOISE_BYTES {
+                text.send_modify(|text| text.push_str(&String::from_utf8_lossy(&buffer[..read])));
+            }
+        }
+    });
+    receiver
+}
+
+/// Nothing is sent before the node asks for it, so the password can only reach sudo.
+struct RemoteShell {
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
+    timeout: Duration,
+}
+
+impl RemoteShell {
+    async fn become_root(&mut self, destination: &Destination) -> Result<(), LoginError> {
+        let mut has_answered = false;
+        loop {
+            match self
+                .read_until(&[IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL])
+                .await?
+            {
+                Ok(text) if text.ends_with(IS_ROOT) => return Ok(()),
+                // sudo starts again, so its earlier complaint no longer applies.
+                Ok(text) if text.ends_with(HAS_TERMINAL) => {}
+                // Further attempts on several nodes could lock the account.
+                Ok(_) if has_answered => {
+                    *TERMINAL.lock().await = None;
+                    return Err(LoginError::SudoWrongPassword);
+                }
+                Ok(_) => {
+                    let password = sudo_password(destination).await?;
+                    self.write(format!("{password}\n").as_bytes()).await;
+                    has_answered = true;
+                }
+                Err(text) if text.trim().is_empty() => {
+                    return Err(LoginError::Unreachable(last_line(&text)));
+                }
+                Err(text) => return Err(LoginError::from_sudo(&text)),
+            }
+        }
+    }
+
+    async fn start_agent(&mut self, helper: &HelperSource) -> Result<(), LoginError> {
+        let failed = |text: String| LoginError::HelperFailed(last_line(&text));
+        let architecture = self.read_until(&["\n"]).await?.map_err(failed)?;
+        let binary = helper.program(&last_line(&architecture));
+        let binary = binary.map_err(LoginError::NoHelper)?;
+        let length = format!("{}\n", binary.len());
+        self.write(&[length.as_bytes(), &binary].concat()).await;
+        self.read_until(&[frames::GREETING])
+            .await?
+            .map_err(failed)?;
+        Ok(())
+    }
+
+    /// If this fails, the next read reports why.
+    async fn write(&mut self, bytes: &[u8]) {
+        let _ = timeout(self.timeout, self.stdin.write_all(bytes)).await;
+    }
+
+    /// Returns the output up to and including a marker, or as `Err` all output if it ends first.
+    async fn read_until(&mut self, markers: &[&str]) -> Result<Result<String, String>, LoginError> {
+        let read = async {
+            let mut bytes = Vec::new();
+            while bytes.len() < MAX_NOISE_BYTES
+                && let Ok(byte) = self.stdout.read_u8().await
+            {
+                bytes.push(byte);
+                if markers
+                    .iter()
+                    .any(|marker| bytes.ends_with(marker.as_bytes()))
+                {
+                    return Ok(String::from_utf8_lossy(&bytes).into_owned());
+                }
+            }
+            Err(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        timeout(self.timeout, read).await.map_err(|_| {
+            let seconds = self.timeout.as_secs();
+            LoginError::Unreachable(format!("the login did not finish within {seconds} s"))
+        })
+    }
+}
+
+/// Asks once per process. The password is kept in memory only.
+async fn sudo_password(destination: &Destination) -> Result<String, LoginError> {
+    let mut password = TERMINAL.lock().await;
+    if password.is_none() {
+        let prompt = format!("[sudo] password for {destination}: ");
+        let (sender, answer) = tokio::sync::oneshot::channel();
+        // Not a task of the runtime, which would wait for it after Ctrl-C.
+        std::thread::spawn(move || {
+            let terminal = Term::stderr();
+            let shown = terminal.write_str(&prompt);
+            let _ = sender.send(shown.and_then(|()| terminal.read_secure_line()).ok());
+        });
+        let _echo = EchoGuard;
+        *password = answer.await.ok().flatten();
+    }
+    password.clone().ok_or(LoginError::SudoNeedsPassword)
+}
+
+/// Turns the terminal's echo back on, which a prompt that Ctrl-C interrupts leaves off.
+struct EchoGuard;
+
+impl Drop for EchoGuard {
+    fn drop(&mut self) {
+        let _ = std::process::Command::new("stty")
+            .arg("echo")
+            .stderr(Stdio::null())
+            .status();
+    }
+}

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The arguments and the environment with which a unit's next start would run.
+
+use std::io::ErrorKind;
+
+use futures_util::future::try_join_all;
+
+use super::syntax::{environment_file, exec_start_lines, expand, split_words};
+use super::{Unit, UnitError};
+use crate::Machine;
+
+pub(super) struct Command {
+    /// The binary and its arguments.
+    pub words: Vec<String>,
+    /// `NAME=value`. A later pair overrides an earlier one.
+    pub environment: Vec<String>,
+}
+
+impl Command {
+    pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
+        if unit.get("LoadState") != "loaded" {
+            return Err(UnitError::new(
+                "LoadState",
+                format!("is {}", unit.get("LoadState")),
+            ));
+        }
+        let files = try_join_all(unit.files().map(|path| async move {
+            machine
+                .read_text(path)
+                .await
+                .map_err(|error| UnitError::unreadable(path, &error))
+        }));
+        let (files, environment) = tokio::try_join!(files, environment(machine, unit))?;
+        let words = exec_start(unit, &files)?;
+        let words = expand(&words, &environment)
+            .ok_or_else(|| problem("uses a variable in an unsupported way"))?;
+        Ok(Self {
+            words: without_shell(words, &environment)?,
+            environment,
+        })
+    }
+}
+
+fn problem(text: &str) -> UnitError {
+    UnitError::new("ExecStart=", text)
+}
+
+pub(super) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, UnitError> {
+    let mut pairs = split_words(unit.get("Environment"))
+        .filter(|pairs| pairs.iter().all(|pair| pair.contains('=')))
+        .ok_or_else(|| UnitError::new("Environment=", "contains unsupported characters"))?;
+    for (path, is_optional) in unit.environment_files() {
+        let setting = format!("EnvironmentFile={path}");
+        if path.contains(['*', '?', '[']) {
+            return Err(UnitError::new(setting, "is a pattern"));
+        }
+        match machine.read_text(path).await {
+            Ok(text) => pairs.extend(environment_file(&text)),
+            Err(error) if error.kind() == ErrorKind::NotFound && is_optional => {}
+            Err(error) => return Err(UnitError::unreadable(setting, &error)),
+        }
+    }
+    for name in unit.get("UnsetEnvironment").split_whitespace() {
+        if name.contains('=') {
+            return Err(UnitError::new("UnsetEnvironment=", "depends on a value"));
+        }
+        pairs.retain(|pair| pair.split('=').next() != Some(name));
+    }
+    Ok(pairs)
+}
+
+/// `systemctl show` resolves specifiers such as `%H`, but joins the arguments without quoting them.
+/// The unit's files give the boundaries, and comparing the two confirms that they were read correctly.
+fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
+    let [line] = &exec_start_lines(files)[..] else {
+        return Err(problem("must occur exactly once"));
+    };
+    if line.starts_with(['@', '-', ':', '+', '!', '|']) {
+        return Err(problem("has a prefix before the binary"));
+    }
+    let written = split_words(line).ok_or_else(|| problem("contains unsupported quoting"))?;
+    let differs = || problem("differs from the command that systemd has loaded");
+    let (shown, _) = unit
+        .get("ExecStart")
+        .rsplit_once(" ; ignore_errors=")
+        .ok_or_else(differs)?;
+    let mut parts = shown
+        .split_once(" ; argv[]=")
+        .ok_or_else(differs)?
+        .1
+        .split(' ');
+    let mut words = Vec::new();
+    for word in written {
+        let loaded = parts
+            .by_ref()
+            .take(word.split(' ').count())
+            .collect::<Vec<_>>()
+            .join(" ");
+        // A word must change if, and only if, it has a specifier.
+        if word.contains('%') == (loaded == word) {
+            return Err(differs());
+        }
+        words.push(loaded);
+    }
+    parts.next().map_or(Ok(words), |_| Err(differs()))
+}
+
+/// Unwraps `sh -c SCRIPT` if the script is one simple command, as in the RPM packages.
+fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<String>, UnitError> {
+    let script = match &words[..] {
+        [shell, option, script] if matches!(file_name(shell), "sh" | "bash") && option == "-c" => {
+            script
+        }
+        _ => return Ok(words),
+    };
+    // This is Go's default, so the command does the same without it.
+    let script = script
+        .trim_start_matches("GOMAXPROCS=$(nproc) ")
+        .trim_start_matches("exec ");
+    let is_plain = |text: &str| {
+        text.chars()
+            .all(|c| c.is_alphanumeric() || " \"'-_=/.,:@+".contains(c))
+    };
+    split_words(script)
+        // A shell and systemd agree on `$NAME` only if it is an unquoted word.
+        .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))
+        .and_then(|words| expand(&words, environment))
+        .filter(|words| words.iter().all(|word| is_plain(word)))
+        .ok_or_else(|| problem("is a shell script"))
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::EtcdConfig;
+use etcd_api::config::parse_config_file;
+
+use super::command::{Command, file_name};
+use super::{Unit, UnitError};
+use crate::Machine;
+
+/// Programs that only change how the command after them is scheduled.
+const LAUNCHERS: [&str; 5] = ["nice", "ionice", "chrt", "taskset", "numactl"];
+
+/// What a unit that runs the etcd binary would start it with.
+#[derive(Clone)]
+pub struct EtcdService {
+    /// The words before the binary, such as `ionice -c2`.
+    pub launcher: Vec<String>,
+    pub binary: String,
+    pub arguments: Vec<String>,
+    /// `NAME=value`. A later pair overrides an earlier one.
+    pub environment: Vec<String>,
+    pub working_directory: String,
+    pub config: EtcdConfig,
+    /// The content of `--config-file`.
+    pub config_text: Option<String>,
+}
+
+impl EtcdService {
+    /// The units that have etcd in their name or in their command.
+    pub async fn candidates(machine: &dyn Machine) -> Vec<Unit> {
+        // A pattern matches only the units that systemd has loaded, which a stopped one may not be.
+        let search = [
+            "grep",
+            "-rlE",
+            "--include=*.service",
+            "^ *ExecStart *=.*/etcd( |$)",
+            "/etc/systemd/system",
+        ];
+        let output = machine.run(&search).await.unwrap_or_default();
+        let files = String::from_utf8_lossy(&output.stdout);
+        let names: Vec<_> = files
+            .lines()
+            .map(|path| file_name(path).replace("@.", "@*."))
+            .collect();
+        let mut patterns = vec!["etcd.service", "*etcd*.service"];
+        patterns.extend(names.iter().map(String::as_str));
+        Unit::list(machine, &patterns).await.unwrap_or_default()
+    }
+
+    /// Reads the unit's files. It fails unless the unit certainly runs an etcd server.
+    pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
+        let Command { words, environment } = Command::load(machine, unit).await?;
+        let first = words.first().map_or("", |word| file_name(word));
+        let position = words.iter().position(|word| file_name(word) == "etcd");
+        let position = position.filter(|at| *at == 0 || LAUNCHERS.contains(&first));
+        let Some((launcher, [binary, arguments @ ..])) = position.map(|at| words.split_at(at))
+        else {
+            let program = unit.programs("ExecStart").next().unwrap_or_default();
+            return Err(UnitError::new(
+                "ExecStart=",
+                format!("runs {program} instead of etcd"),
+            ));
+        };
+        if arguments.first().is_some_and(|word| !word.starts_with('-')) {
+            return Err(UnitError::new(
+                "ExecStart=",
+                "runs a subcommand instead of an etcd server",
+            ));
+        }
+        // When kubespray runs etcd in Docker, /usr/local/bin/etcd is a script.
+        let setting = format!("ExecStart={binary}");
+        match machine.read_range(binary, 0, 4).await {
+            Ok(magic) if magic == b"\x7fELF" => {}
+            Ok(_) => {
+                return Err(UnitError::new(
+                    setting,
+                    "is a script instead of the etcd binary",
+                ));
+            }
+            Err(error) => return Err(UnitError::unreadable(setting, &error)),
+        }
+        let mut config = EtcdConfig::from_command(
+            arguments.iter().map(String::as_str),
+            environment.iter().map(String::as_str),
+        );
+        // etcd ignores empty variables.
+        config.flags.retain(|_, value| !value.is_empty());
+        let working_directory = unit
+            .get("WorkingDirectory")
+            .trim_start_matches(['!', '-'])
+            .to_owned();
+        let mut config_text = None;
+        if let Some(mut path) = config.config_file.take().filter(|path| !path.is_empty()) {
+            if !path.starts_with('/') {
+                path = format!("{working_directory}/{path}");
+            }
+            let setting = format!("--config-file={path}");
+            let text = machine
+                .read_text(&path)
+                .await
+                .map_err(|error| UnitError::unreadable(&setting, &error))?;
+            config = parse_config_file(&path, &text)
+                .ok_or_else(|| UnitError::new(setting, "is not a YAML mapping"))?;
+            config_text = Some(text);
+        }
+        Ok(Self {
+            launcher: launcher.to_vec(),
+            binary: binary.clone(),
+            arguments: arguments.to_vec(),
+            environment,
+            working_directory,
+            config,
+            config_text,
+        })
+    }
+}

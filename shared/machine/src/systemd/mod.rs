@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads systemd units that run etcd, directly or through RKE2 or k3s. Nothing here changes a node.
+
+mod command;
+mod etcd_service;
+mod rancher;
+mod rancher_join;
+mod rancher_reset;
+mod syntax;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests;
+mod unit;
+
+pub use etcd_service::EtcdService;
+pub use rancher::{RancherServer, Source};
+pub use rancher_join::Mismatch;
+pub use rancher_reset::ResetCommand;
+pub use syntax::environment_file;
+pub use unit::{GUARD_DROP_IN, Unit, UnitError};

@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The settings of an RKE2 or k3s server. The two share the code that manages etcd.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+
+use diagnosis::model::{Distribution, EtcdConfig};
+use etcd_api::config::parse_config_file;
+use serde_json::{Map, Value};
+
+use super::command::{Command, file_name};
+use super::rancher_reset::is_credential;
+use super::syntax::variable;
+use super::{Unit, UnitError};
+use crate::Machine;
+
+/// The settings that can come from a variable such as `K3S_URL`.
+const VARIABLES: [(&str, &str); 7] = [
+    ("server", "URL"),
+    ("token", "TOKEN"),
+    ("token-file", "TOKEN_FILE"),
+    ("data-dir", "DATA_DIR"),
+    ("config", "CONFIG_FILE"),
+    ("cluster-reset", "CLUSTER_RESET"),
+    ("datastore-endpoint", "DATASTORE_ENDPOINT"),
+];
+
+/// The configuration file that Rancher writes on the nodes that it provisions.
+const RANCHER_CONFIG: &str = "50-rancher.yaml";
+
+/// Where a setting is made. A greater source overrides a lesser one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    Environment,
+    File(String),
+    Flag,
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Environment => "the unit's environment",
+            Self::File(path) => path,
+            Self::Flag => "the unit's ExecStart=",
+        })
+    }
+}
+
+/// What the next start of an RKE2 or k3s server would use. It has no `Debug`, because it holds the token.
+#[derive(Clone)]
+pub struct RancherServer {
+    pub distribution: Distribution,
+    /// `config.yaml.d`.
+    pub drop_in_directory: String,
+    /// Whether Rancher provisioned the node, and therefore owns its configuration.
+    pub is_provisioned_by_rancher: bool,
+    /// The program in the unit's `ExecStart=`. Empty if the server has no unit.
+    pub binary: String,
+    /// The unit's `K3S_*` or `RKE2_*` variables, as `NAME=value`.
+    pub(super) variables: Vec<String>,
+    pub(super) settings: Vec<(String, String, Source)>,
+}
+
+impl RancherServer {
+    /// Reads the configuration files and, if the server has a unit, its flags and environment.
+    pub async fn load(
+        machine: &dyn Machine,
+        distribution: Distribution,
+        unit: Option<&Unit>,
+    ) -> Result<Self, UnitError> {
+        let mut server = Self::with_defaults(distribution);
+        let program = server.program();
+        if let Some(unit) = unit {
+            let Command { words, environment } = Command::load(machine, unit).await?;
+            if !matches!(&words[..], [binary, role, ..] if file_name(binary) == program && role == "server")
+            {
+                return Err(UnitError::new(
+                    "ExecStart=",
+                    format!("does not run `{program} server`"),
+                ));
+            }
+            server.binary = words.first().cloned().unwrap_or_default();
+            let prefix = format!("{}_", program.to_uppercase());
+            let own = environment.iter().filter(|pair| pair.starts_with(&prefix));
+            server.variables = own.cloned().collect();
+            for (key, name) in VARIABLES {
+                if let Some(value) = variable(&environment, &format!("{prefix}{name}")) {
+                    server.set(key, value, Source::Environment);
+                }
+            }
+            let mut words = words.iter().map(String::as_str).peekable();
+            while let Some(flag) = words.find(|word| word.starts_with('-')) {
+                let (key, value) = flag.split_once('=').unwrap_or_else(|| {
+                    // These values can begin with a dash, and a token must never be read as a flag.
+                    let has_value = flag.ends_with("-arg") || is_credential(flag);
+                    let value = words.next_if(|next| has_value || !next.starts_with('-'));
+                    (flag, value.unwrap_or("true"))
+                });
+                server.set(key.trim_start_matches('-'), value, Source::Flag);
+            }
+        }
+        let main = server.get("config").map_or_else(
+            || format!("/etc/rancher/{program}/config.yaml"),
+            str::to_owned,
+        );
+        server.drop_in_directory = format!("{main}.d");
+        let mut names = optional(
+            &server.drop_in_directory,
+            machine.list(&server.drop_in_directory).await,
+        )?;
+        server.is_provisioned_by_rancher = names.iter().any(|name| name == RANCHER_CONFIG);
+        names.retain(|name| {
+            [".yaml", ".yml"]
+                .iter()
+                .any(|end| name.to_lowercase().ends_with(end))
+        });
+        for path in
+            std::iter::once(main.clone()).chain(names.iter().map(|name| format!("{main}.d/{name}")))
+        {
+            let text = optional(&path, machine.read_text(&path).await)?;
+            for (key, value) in parse_settings(&path, &text)? {
+                let mut value = match value {
+                    Value::String(text) => text,
+                    Value::Null => String::new(),
+                    other => other.to_string(),
+                };
+                // `key+` appends to the list from the earlier files.
+                if let Some(earlier) = key.strip_suffix('+').and_then(|key| server.in_files(key)) {
+                    value = format!("{earlier},{value}");
+                }
+                server.set(
+                    key.trim_end_matches('+'),
+                    &value,
+                    Source::File(path.clone()),
+                );
+            }
+        }
+        Ok(server)
+    }
+
+    /// A server without any settings.
+    pub fn with_defaults(distribution: Distribution) -> Self {
+        Self {
+            distribution,
+            drop_in_directory: String::new(),
+            is_provisioned_by_rancher: false,
+            binary: String::new(),
+            variables: Vec::new(),
+            settings: Vec::new(),
+        }
+    }
+
+    fn set(&mut self, key: &str, value: &str, source: Source) {
+        let key = match key {
+            "s" => "server",
+            "t" => "token",
+            "d" => "data-dir",
+            "c" => "config",
+            other => other,
+        };
+        self.settings
+            .push((key.to_owned(), value.to_owned(), source));
+    }
+
+    /// `rke2` or `k3s`.
+    pub fn program(&self) -> String {
+        self.distribution.name().to_lowercase()
+    }
+
+    /// Every value that is given for a setting, overridden or not.
+    pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &Source)> {
+        let matching = self.settings.iter().filter(move |(name, ..)| name == key);
+        matching.map(|(_, value, source)| (value.as_str(), source))
+    }
+
+    /// The last value that a configuration file gives.
+    pub(super) fn in_files(&self, key: &str) -> Option<&str> {
+        let mut settings = self.settings.iter();
+        let last =
+            settings.rfind(|(name, _, source)| name == key && matches!(source, Source::File(_)));
+        last.map(|(_, value, _)| value.as_str())
+    }
+
+    /// The value in effect, which can be empty, and its source.
+    pub fn setting(&self, key: &'static str) -> Option<(&str, &Source)> {
+        self.occurrences(key).max_by_key(|(_, source)| *source)
+    }
+
+    /// The value in effect, unless it is empty.
+    pub fn get(&self, key: &'static str) -> Option<&str> {
+        self.setting(key)
+            .map(|(value, _)| value)
+            .filter(|value| !value.is_empty())
+    }
+
+    /// A path below `data-dir`.
+    pub fn path(&self, relative: &str) -> String {
+        match self.get("data-dir") {
+            Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),
+            None => format!("/var/lib/rancher/{}/{relative}", self.program()),
+        }
+    }
+
+    /// The port on which servers accept a join.
+    pub fn join_port(&self) -> u16 {
+        if self.distribution == Distribution::Rke2 {
+            return 9345;
+        }
+        let configured = self
+            .get("supervisor-port")
+            .or(self.get("https-listen-port"));
+        configured
+            .and_then(|port| port.parse().ok())
+            .unwrap_or(6443)
+    }
+
+    /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,
+    /// the newest moved copy still identifies the member.
+    pub async fn etcd_config(&self, machine: &dyn Machine) -> Option<EtcdConfig> {
+        let directory = self.path("server/db");
+        let mut names = machine.list(&directory).await.ok()?;
+        names.retain(|name| name.starts_with("etcd.before-") || name.starts_with("etcd-backup-"));
+        names.push("etcd".to_owned());
+        while let Some(name) = names.pop() {
+            let text = machine
+                .read_text(&format!("{directory}/{name}/config"))
+                .await
+                .unwrap_or_default();
+            let Some(mut config) = parse_config_file(&format!("{directory}/etcd/config"), &text)
+            else {
+                continue;
+            };
+            // The advertised peer URL is only needed, and written, for the first start.
+            let mut listeners = config
+                .get("listen-peer-urls")
+                .unwrap_or_default()
+                .split(',');
+            let is_external = |url: &&str| {
+                url.contains("//") && !url.contains("//127.") && !url.contains("[::1]")
+            };
+            if let Some(url) = listeners.find(is_external).map(str::to_owned) {
+                config
+                    .flags
+                    .entry("initial-advertise-peer-urls".to_owned())
+                    .or_insert(url);
+            }
+            return Some(config);
+        }
+        None
+    }
+
+    /// What identifies the member if no generated configuration is left: the node's name and its
+    /// address, which by default is that of the default route.
+    pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
+        let host = machine
+            .read_text("/proc/sys/kernel/hostname")
+            .await
+            .unwrap_or_default();
+        let mut flags = vec![format!(
+            "--name={}",
+            self.get("node-name").unwrap_or(host.trim())
+        )];
+        let addresses = match self.get("node-ip") {
+            Some(configured) => configured.to_owned(),
+            None => {
+                let script = "ip -o -4 address show $(ip route show default | grep -o -m1 'dev [^ ]*' || echo dev -)";
+                let output = machine.run(&["sh", "-c", script]).await.unwrap_or_default();
+                String::from_utf8_lossy(&output.stdout).into_owned()
+            }
+        };
+        let mut addresses = addresses.split([',', '"', ' ', '/']);
+        if let Some(address) = addresses.find_map(|text| text.parse().ok()) {
+            for (flag, port) in [
+                ("advertise-client-urls", 2379),
+                ("initial-advertise-peer-urls", 2380),
+            ] {
+                flags.push(format!(
+                    "--{flag}=https://{}",
+                    std::net::SocketAddr::new(address, port)
+                ));
+            }
+        }
+        EtcdConfig::from_command(flags.iter().map(String::as_str), [])
+    }
+}
+
+/// k3s accepts a key twice and uses the last value (pkg/configfilearg/parser.go).
+fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitError> {
+    // The parser's own message would quote the file, and with it the token.
+    let line = match base::yaml::parse_with_duplicates(text.trim_start_matches('\u{feff}')) {
+        Ok(Value::Object(entries)) => return Ok(entries),
+        Ok(Value::Null) => return Ok(Map::new()),
+        Ok(_) => None,
+        Err(error) => error.location().map(|at| format!(" (line {})", at.line())),
+    };
+    let problem = format!("is not a valid YAML mapping{}", line.unwrap_or_default());
+    Err(UnitError::new(path, problem))
+}
+
+fn optional<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
+    match read {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(UnitError::unreadable(path, &error))
+        }
+        other => Ok(other.unwrap_or_default()),
+    }
+}

@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io;
+use std::time::Duration;
+
+use diagnosis::model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
+use jiff::Timestamp;
+
+use crate::Machine;
+
+/// The drop-in that keeps a unit from starting during a replacement.
+pub const GUARD_DROP_IN: &str = "zz-kubectl-etcd-guard.conf";
+
+/// Longer than systemctl's own timeout for an unresponsive systemd, whose message is more useful.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a unit cannot be interpreted. It never quotes arguments or variables, which can hold a token.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{setting} {problem}")]
+pub struct UnitError {
+    setting: String,
+    problem: String,
+}
+
+impl UnitError {
+    /// `problem` continues the sentence that `setting` begins.
+    pub fn new(setting: impl Into<String>, problem: impl Into<String>) -> Self {
+        Self {
+            setting: setting.into(),
+            problem: problem.into(),
+        }
+    }
+
+    pub(super) fn unreadable(file: impl Into<String>, error: &io::Error) -> Self {
+        Self::new(file, format!("cannot be read: {error}"))
+    }
+}
+
+/// A unit as `systemctl show` reports it. It has no `Debug`, because it can hold a token.
+#[derive(Clone)]
+pub struct Unit(pub(super) String);
+
+impl Unit {
+    /// The existing units that match these names or patterns. Empty on a machine without systemd.
+    pub async fn list(machine: &dyn Machine, patterns: &[&str]) -> io::Result<Vec<Self>> {
+        // sd_booted(3).
+        if !machine.exists("/run/systemd/system").await {
+            return machine.check_connection().map(|()| Vec::new());
+        }
+        let command = [&["env", "TZ=UTC", "systemctl", "show", "--"], patterns].concat();
+        let output = tokio::time::timeout(TIMEOUT, machine.run(&command)).await??;
+        if output.code != Some(0) {
+            return Err(io::Error::other(
+                String::from_utf8_lossy(&output.stderr).trim(),
+            ));
+        }
+        let text = String::from_utf8_lossy(&output.stdout);
+        let mut units: Vec<_> = text
+            .split("\n\n")
+            .map(|text| Self(text.to_owned()))
+            .collect();
+        units.retain(|unit| !matches!(unit.get("LoadState"), "" | "not-found"));
+        units.sort_by(|a, b| a.name().cmp(b.name()));
+        units.dedup_by(|a, b| a.name() == b.name());
+        Ok(units)
+    }
+
+    /// The values of a property that can occur more than once.
+    pub(super) fn values<'a>(&'a self, property: &'a str) -> impl Iterator<Item = &'a str> {
+        let values = self
+            .0
+            .lines()
+            .filter_map(move |line| line.strip_prefix(property)?.strip_prefix('='));
+        values.filter(|value| !value.is_empty())
+    }
+
+    /// A property, or the empty string.
+    pub fn get(&self, property: &'static str) -> &str {
+        self.values(property).next().unwrap_or_default()
+    }
+
+    /// Its full name, such as `etcd.service`.
+    pub fn name(&self) -> &str {
+        self.get("Id")
+    }
+
+    /// The unit file and its drop-ins, in the order in which they apply.
+    pub fn files(&self) -> impl Iterator<Item = &str> {
+        self.values("FragmentPath")
+            .chain(self.get("DropInPaths").split_whitespace())
+    }
+
+    /// The path of each environment file, and whether it may be missing.
+    pub fn environment_files(&self) -> impl Iterator<Item = (&str, bool)> {
+        // Older versions of systemctl print the singular.
+        let values = self
+            .values("EnvironmentFiles")
+            .chain(self.values("EnvironmentFile"));
+        values.map(|value| {
+            let (path, option) = value.rsplit_once(" (").unwrap_or((value, ""));
+            (path, option.contains("=yes"))
+        })
+    }
+
+    /// Whether systemd has loaded a drop-in with this file name.
+    pub fn has_drop_in(&self, name: &str) -> bool {
+        self.files()
+            .any(|path| path.rsplit('/').next() == Some(name))
+    }
+
+    /// The binaries that a property such as `ExecStartPre` runs.
+    pub fn programs(&self, property: &'static str) -> impl Iterator<Item = &str> {
+        self.values(property)
+            .filter_map(|value| value.strip_prefix("{ path=")?.split(" ; ").next())
+    }
+
+    /// Whether it is neither running nor waiting for a restart.
+    pub fn is_down(&self) -> bool {
+        matches!(self.get("ActiveState"), "inactive" | "failed")
+    }
+
+    /// Its state, without etcd's configuration and log.
+    pub fn process(&self, seen_on: &str) -> ProcessObservation {
+        let (active, detail) = (self.get("ActiveState"), self.get("SubState"));
+        let state = match detail.contains("auto-restart") {
+            true => ProcessState::Restarting,
+            false if self.is_down() => ProcessState::Exited,
+            false => ProcessState::Running,
+        };
+        let status: Option<i64> = self.get("ExecMainStatus").parse().ok();
+        // The si_code of waitid(2). A signal is reported as container runtimes report it.
+        let exit_code = match self.get("ExecMainCode") {
+            "1" => status,
+            "2" | "3" => status.map(|signal| 128 + signal),
+            _ => None,
+        };
+        let mut details: Vec<String> = Vec::new();
+        details.extend((detail != active).then(|| detail.to_owned()));
+        match self.get("Result") {
+            "success" | "" => {}
+            "exit-code" | "signal" => {
+                details.extend(exit_code.map(|code| format!("exit status {code}")))
+            }
+            other => details.push(other.to_owned()),
+        }
+        if self.has_drop_in(GUARD_DROP_IN) {
+            details.push("blocked by kubectl etcd-replace".to_owned());
+        }
+        let restart_count = self.get("NRestarts").parse().ok();
+        let started_at = self.time("ExecMainStartTimestamp");
+        // systemd forgets when a run ended once it starts the next, which it does within seconds.
+        let is_retrying = active == "activating" && restart_count > Some(0);
+        ProcessObservation {
+            kind: ProcessKind::LocalProcess,
+            name: self.name().trim_end_matches(".service").to_owned(),
+            id: self
+                .values("MainPID")
+                .find(|pid| *pid != "0")
+                .map(str::to_owned),
+            seen_on: seen_on.to_owned(),
+            node: None,
+            image: None,
+            state,
+            state_text: match details.is_empty() {
+                true => active.to_owned(),
+                false => format!("{active} ({})", details.join(", ")),
+            },
+            exit_code,
+            oom_killed: self.get("Result") == "oom-kill",
+            restart_count,
+            started_at,
+            finished_at: self
+                .time("ExecMainExitTimestamp")
+                .or(started_at.filter(|_| is_retrying)),
+            error: None,
+            restart_policy: Some(self.get("Restart").to_owned()),
+            config: EtcdConfig::default(),
+            log: Probe::NotTried,
+            pod: None,
+            host: None,
+        }
+    }
+
+    fn time(&self, property: &'static str) -> Option<Timestamp> {
+        let (_weekday, time) = self.get(property).split_once(' ')?;
+        time.replace(" UTC", "Z").parse().ok()
+    }
+}
