@@ -87,6 +87,7 @@ impl ClusterView<'_> {
             return Remedy {
                 text,
                 commands: vec![self.recover_command()],
+                ..Remedy::default()
             };
         }
         let run = self.commands();
@@ -105,7 +106,7 @@ impl ClusterView<'_> {
                 text += " The commands before it save an optional backup.";
             }
             commands.push(self.recover_command());
-            return Remedy { text, commands };
+            return Remedy::new(text, commands);
         }
         let down = intact
             .into_iter()
@@ -155,12 +156,12 @@ impl ClusterView<'_> {
         // The dry run copies files, so a cheaper check comes first if it could show more.
         let is_unseen = down.clone().any(|m| m.seen.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
-        let commands = paused
+        let commands: Vec<_> = paused
             .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
             .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
             .chain((needs_check || is_incomplete).then(|| self.recover_command()))
             .collect();
-        Remedy { text, commands }
+        Remedy::new(text, commands)
     }
 }
 
@@ -180,7 +181,9 @@ pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         let remedy = "Check that this machine can reach the members.";
         return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
     }
-    let Remedy { mut text, commands } = view.quorum_remedy();
+    let Remedy {
+        mut text, commands, ..
+    } = view.quorum_remedy();
     if candidate.is_new_member
         && candidate
             .entry()
