@@ -5,12 +5,12 @@ use std::ffi::OsString;
 use clap::Command;
 use clap_complete::ArgValueCandidates;
 use cli::completion::attach;
-use cluster::completion::{ids, of_access};
+use cluster::completion::{access_flags, ids};
 
 /// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
     attach(tree, &|id| match id {
         "id" => Some(ArgValueCandidates::new(ids)),
-        _ => of_access(id, words),
+        _ => access_flags(id, words),
     })
 }

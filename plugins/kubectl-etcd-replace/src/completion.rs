@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Command;
 use clap_complete::ArgValueCandidates;
 use cli::completion::{attach, value_of};
-use cluster::completion::{members, of_access};
+use cluster::completion::{access_flags, members};
 
 /// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
@@ -19,6 +19,6 @@ pub fn command(tree: Command, words: &[OsString]) -> Command {
                 members(kubeconfig.clone(), context.clone())
             }))
         }
-        _ => of_access(id, words),
+        _ => access_flags(id, words),
     })
 }

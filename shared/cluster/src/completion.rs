@@ -5,13 +5,13 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
-use kubernetes::{Selection, context_names};
+use kubernetes::{KubeOptions, context_names};
 
 use crate::access::{Topology, TopologyCache};
 
 /// The candidates of the flags that say how etcd is reached, by the flags' ids; the words before
 /// the cursor tell which kubeconfig is meant.
-pub fn of_access(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
+pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
     let kubeconfig = cli::completion::value_of(words, "--kubeconfig").map(PathBuf::from);
     Some(match id {
         "context" => ArgValueCandidates::new(move || contexts(kubeconfig.clone())),
@@ -24,9 +24,9 @@ pub fn of_access(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
 
 /// The contexts of the kubeconfig, the file alone being read.
 pub fn contexts(kubeconfig: Option<PathBuf>) -> Vec<CompletionCandidate> {
-    let selection = Selection {
+    let selection = KubeOptions {
         kubeconfig,
-        ..Selection::default()
+        ..KubeOptions::default()
     };
     let names = context_names(&selection).unwrap_or_default();
     names.into_iter().map(CompletionCandidate::new).collect()
@@ -73,10 +73,10 @@ pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
 /// where asking takes no longer than a moment and nobody has to log in for it.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
     let known = cached();
-    let selection = Selection {
+    let selection = KubeOptions {
         kubeconfig,
         context,
-        ..Selection::default()
+        ..KubeOptions::default()
     };
     let current = kubernetes::current_context(&selection).ok().flatten();
     // The clusters of other contexts would only be in the way, where this one was seen.

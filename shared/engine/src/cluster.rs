@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use base::retry::{PAUSE, Retry};
-use cluster::access::api::etcdctl::PodAsker;
-use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts};
+use cluster::access::api::etcdctl::PodEtcdctl;
+use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use diagnosis::view::ClusterView;
@@ -43,7 +43,7 @@ struct Discovery {
     report: AccessReport,
     tls: TlsMaterial,
     streams: Option<Arc<dyn StreamFactory>>,
-    etcdctl: Option<PodAsker>,
+    etcdctl: Option<PodEtcdctl>,
     login: Option<cluster::access::Login>,
     seeds: Vec<Endpoint>,
     processes: Vec<ProcessObservation>,
@@ -74,7 +74,7 @@ impl Cluster {
     }
 
     /// The pods' etcdctl, if that is the only way to the members. [`client`](Self::client) then fails.
-    pub fn etcdctl(&self) -> Option<PodAsker> {
+    pub fn etcdctl(&self) -> Option<PodEtcdctl> {
         self.known.borrow().as_ref()?.etcdctl.clone()
     }
 
@@ -169,7 +169,7 @@ impl Cluster {
         if let Some(seeds) = seeds {
             access.seeds = seeds;
             // The cached topology may be that of the other cluster.
-            access.expected = Earlier::default();
+            access.expected = ExpectedCluster::default();
         }
         let dialer = access.dialer()?;
         let mut known = Discovery {
@@ -273,7 +273,7 @@ async fn ask_again(
 ) -> Result<Observation, ShownError> {
     let (sender, processes) = mpsc::unbounded_channel();
     for process in known.processes {
-        let _ = sender.send(cluster::access::Arrival::Found(process));
+        let _ = sender.send(cluster::access::SourceResult::Found(process));
     }
     drop(sender);
     let access = Access {
@@ -281,12 +281,12 @@ async fn ask_again(
         seeds: known.seeds,
         tls: known.tls,
         streams: known.streams,
-        etcdctl: known.etcdctl.as_ref().map(PodAsker::afresh),
+        etcdctl: known.etcdctl.as_ref().map(PodEtcdctl::without_cache),
         manifest_folders: Vec::new(),
         login: known.login,
         processes,
         kubernetes: None,
-        expected: Earlier::default(),
+        expected: ExpectedCluster::default(),
         cache_keys: known.cache_keys,
         silent: SilentHosts::default(),
         settings: Arc::new(settings),

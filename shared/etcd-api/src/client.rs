@@ -357,7 +357,7 @@ impl EtcdClient {
     /// The error of a failed `call`, with what the connection itself knows.
     fn failed(&self, call: &str, status: &tonic::Status) -> EtcdError {
         let endpoint = self.connection.endpoint.to_string();
-        EtcdError::from_status(&endpoint, call, status, self.connection.fault())
+        EtcdError::from_status(&endpoint, call, status, self.connection.first_error())
     }
 
     /// The error of a `call` that took too long.
@@ -371,7 +371,7 @@ impl EtcdClient {
 
     fn broken(&self, call: &str) -> EtcdError {
         self.connection
-            .fault()
+            .first_error()
             .unwrap_or_else(|| EtcdError::Broken {
                 endpoint: self.connection.endpoint.to_string(),
                 call: call.to_owned(),

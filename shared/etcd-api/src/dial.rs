@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 
-use super::error_recorder::{Fault, Watched};
+use super::error_recorder::{ErrorRecorder, FirstError};
 use super::{Endpoint, EtcdError};
 
 /// A byte stream to a member.
@@ -136,9 +136,9 @@ impl Dialer {
     /// A gRPC connection.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
-        let fault: Fault = Arc::new(Mutex::new(None));
+        let first_error: FirstError = Arc::new(Mutex::new(None));
         let stream = self.stream(endpoint, true).await?;
-        let stream = Watched::new(stream, name.clone(), Arc::clone(&fault));
+        let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
         let once = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
             let taken = once.lock().ok().and_then(|mut slot| slot.take());
@@ -167,7 +167,10 @@ impl Dialer {
                 timeout: allowed,
             })?
             .map_err(|_| {
-                let known = fault.lock().ok().and_then(|fault| fault.clone());
+                let known = first_error
+                    .lock()
+                    .ok()
+                    .and_then(|first_error| first_error.clone());
                 known.unwrap_or_else(|| EtcdError::NotEtcd {
                     endpoint: name.clone(),
                     why: "it does not support HTTP/2".to_owned(),
@@ -176,7 +179,7 @@ impl Dialer {
         Ok(Connection {
             endpoint: endpoint.clone(),
             channel,
-            fault,
+            first_error,
         })
     }
 }
@@ -186,12 +189,15 @@ impl Dialer {
 pub struct Connection {
     pub(super) endpoint: Endpoint,
     pub(super) channel: Channel,
-    pub(super) fault: Fault,
+    pub(super) first_error: FirstError,
 }
 
 impl Connection {
     /// The first error that the connection itself met.
-    pub(super) fn fault(&self) -> Option<EtcdError> {
-        self.fault.lock().ok().and_then(|fault| fault.clone())
+    pub(super) fn first_error(&self) -> Option<EtcdError> {
+        self.first_error
+            .lock()
+            .ok()
+            .and_then(|first_error| first_error.clone())
     }
 }

@@ -91,7 +91,7 @@ impl fmt::Display for Endpoint {
 }
 
 /// A loopback or wildcard address, which every machine has.
-pub fn is_unspecific(host: &str) -> bool {
+pub fn is_loopback_or_wildcard(host: &str) -> bool {
     host == "localhost"
         || host
             .parse::<std::net::IpAddr>()

@@ -201,7 +201,7 @@ impl EtcdError {
                     why,
                 }
             }
-            rustls::Error::AlertReceived(alert) => match alert_words(*alert) {
+            rustls::Error::AlertReceived(alert) => match describe_alert(*alert) {
                 Some(why) => Self::ClientCertificate {
                     endpoint,
                     why: why.to_owned(),
@@ -246,10 +246,10 @@ impl EtcdError {
         endpoint: &str,
         call: &str,
         status: &tonic::Status,
-        fault: Option<Self>,
+        first_error: Option<Self>,
     ) -> Self {
-        if let Some(fault) = fault {
-            return fault;
+        if let Some(first_error) = first_error {
+            return first_error;
         }
         let mut source = status.source();
         while let Some(inner) = source {
@@ -259,7 +259,7 @@ impl EtcdError {
             source = inner.source();
         }
         let message = status.message();
-        if is_etcd_text(message) {
+        if is_etcd_message(message) {
             return Self::Server {
                 endpoint: endpoint.to_owned(),
                 call: call.to_owned(),
@@ -306,7 +306,7 @@ impl EtcdError {
 }
 
 /// etcd's own error texts begin with its package (api/v3rpc/rpctypes/error.go, auth/store.go).
-fn is_etcd_text(message: &str) -> bool {
+fn is_etcd_message(message: &str) -> bool {
     ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
         .iter()
         .any(|p| message.starts_with(p))
@@ -363,7 +363,7 @@ fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
     }
 }
 
-fn alert_words(alert: AlertDescription) -> Option<&'static str> {
+fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateRequired => {
             "it requires a client certificate, but none was sent"

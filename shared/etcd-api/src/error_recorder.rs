@@ -11,35 +11,35 @@ use super::EtcdError;
 
 /// The first error that a connection met, kept because HTTP/2 replaces it by "operation was
 /// canceled". With TLS 1.3 a refused client certificate shows itself only here, after the handshake.
-pub type Fault = Arc<Mutex<Option<EtcdError>>>;
+pub type FirstError = Arc<Mutex<Option<EtcdError>>>;
 
 /// A stream that remembers its first read error.
-pub struct Watched<S> {
+pub struct ErrorRecorder<S> {
     inner: S,
     endpoint: String,
-    fault: Fault,
+    first_error: FirstError,
 }
 
-impl<S> Watched<S> {
+impl<S> ErrorRecorder<S> {
     /// Watches `inner`; a read error goes to `fault`.
-    pub fn new(inner: S, endpoint: String, fault: Fault) -> Self {
+    pub fn new(inner: S, endpoint: String, first_error: FirstError) -> Self {
         Self {
             inner,
             endpoint,
-            fault,
+            first_error,
         }
     }
 
     fn remember(&self, error: &io::Error) {
-        if let Ok(mut fault) = self.fault.lock()
-            && fault.is_none()
+        if let Ok(mut first_error) = self.first_error.lock()
+            && first_error.is_none()
         {
-            *fault = Some(EtcdError::from_stream(&self.endpoint, "the call", error));
+            *first_error = Some(EtcdError::from_stream(&self.endpoint, "the call", error));
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ErrorRecorder<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -53,7 +53,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ErrorRecorder<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -63,7 +63,7 @@ impl HttpConnection {
     /// GETs `path`. After an error the connection is of no more use.
     pub async fn get(&mut self, path: &str, call_timeout: Duration) -> Result<HttpPage, EtcdError> {
         let call = format!("GET {path}");
-        timeout(call_timeout, self.ask(path, &call))
+        timeout(call_timeout, self.send(path, &call))
             .await
             .unwrap_or_else(|_| {
                 Err(EtcdError::NoAnswer {
@@ -74,7 +74,7 @@ impl HttpConnection {
             })
     }
 
-    async fn ask(&mut self, path: &str, call: &str) -> Result<HttpPage, EtcdError> {
+    async fn send(&mut self, path: &str, call: &str) -> Result<HttpPage, EtcdError> {
         let endpoint = &self.endpoint;
         let request = http::Request::get(path)
             .header(http::header::HOST, endpoint.authority())

@@ -23,7 +23,7 @@ pub use async_trait::async_trait;
 pub use certificate::certificate_facts;
 pub use client::{EtcdClient, SnapshotStream};
 pub use dial::{Connection, Dialer, Stream, StreamFactory};
-pub use endpoint::{Endpoint, is_unspecific};
+pub use endpoint::{Endpoint, is_loopback_or_wildcard};
 pub use error::EtcdError;
 pub use http::{HttpConnection, HttpPage};
 pub use metrics::parse as parse_metrics;

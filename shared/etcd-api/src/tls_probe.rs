@@ -15,7 +15,7 @@ use super::{Endpoint, EtcdError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
     /// It goes on, so that an expired or foreign certificate can be described and nothing is asked.
-    Anyone,
+    AnyCertificate,
     /// It ends there, as on every connection that is used for more.
     Verified,
 }
@@ -31,13 +31,13 @@ pub struct TlsProbe {
 impl TlsProbe {
     /// Makes a handshake. `verifier` is the true one, whatever `trust` makes of its word; not one
     /// byte of data is sent here.
-    pub async fn of(
+    pub async fn handshake(
         dialer: &Dialer,
         verifier: Arc<dyn ServerCertVerifier>,
         trust: Trust,
         endpoint: &Endpoint,
     ) -> Self {
-        let seen = Arc::new(Seen {
+        let recorder = Arc::new(RecordingVerifier {
             verifier,
             trust,
             chain: Mutex::default(),
@@ -45,12 +45,16 @@ impl TlsProbe {
         let mut config = ClientConfig::clone(dialer.tls());
         config
             .dangerous()
-            .set_certificate_verifier(Arc::clone(&seen) as Arc<dyn ServerCertVerifier>);
+            .set_certificate_verifier(Arc::clone(&recorder) as Arc<dyn ServerCertVerifier>);
         let stream = dialer
             .with_tls(Arc::new(config))
             .stream(endpoint, false)
             .await;
-        let taken = seen.chain.lock().ok().and_then(|mut chain| chain.take());
+        let taken = recorder
+            .chain
+            .lock()
+            .ok()
+            .and_then(|mut chain| chain.take());
         let facts = match (taken, &stream) {
             (Some((chain, verified)), _) => Ok(TlsObservation {
                 chain: chain
@@ -69,17 +73,17 @@ impl TlsProbe {
     }
 }
 
-type SeenChain = (Vec<CertificateDer<'static>>, Result<(), String>);
+type RecordedChain = (Vec<CertificateDer<'static>>, Result<(), String>);
 
 /// Remembers the chain and the true verifier's word.
 #[derive(Debug)]
-struct Seen {
+struct RecordingVerifier {
     verifier: Arc<dyn ServerCertVerifier>,
     trust: Trust,
-    chain: Mutex<Option<SeenChain>>,
+    chain: Mutex<Option<RecordedChain>>,
 }
 
-impl ServerCertVerifier for Seen {
+impl ServerCertVerifier for RecordingVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -95,7 +99,7 @@ impl ServerCertVerifier for Seen {
             ocsp_response,
             now,
         );
-        let said =
+        let verified =
             verdict
                 .as_ref()
                 .map(|_| ())
@@ -105,10 +109,13 @@ impl ServerCertVerifier for Seen {
                 });
         let chain = std::iter::once(end_entity).chain(intermediates);
         if let Ok(mut slot) = self.chain.lock() {
-            *slot = Some((chain.map(|der| der.clone().into_owned()).collect(), said));
+            *slot = Some((
+                chain.map(|der| der.clone().into_owned()).collect(),
+                verified,
+            ));
         }
         match self.trust {
-            Trust::Anyone => Ok(ServerCertVerified::assertion()),
+            Trust::AnyCertificate => Ok(ServerCertVerified::assertion()),
             Trust::Verified => verdict,
         }
     }

@@ -11,8 +11,8 @@ mod rbac;
 
 pub use client::error::KubeError;
 pub use client::kubeconfig::{CurrentContext, Fleet, context_names, current_context};
-pub use client::login::{KubeLogin, KubeTarget, Selection};
-pub use client::readiness::{is_ready, lives_without_etcd};
-pub use discovery::{KubernetesFound, etcd_node_names, observe};
+pub use client::login::{KubeLogin, KubeOptions, KubeTarget};
+pub use client::readiness::{is_ready, is_up_without_etcd};
+pub use discovery::{ApiDiscovery, etcd_node_names, observe};
 pub use model::{EtcdPod, etcd_pod, pod_from_yaml};
 pub use rbac::cluster_roles;

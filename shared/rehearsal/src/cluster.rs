@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use cluster::access::args::{AccessArgs, DockerHostArg};
-use cluster::access::{Disposable, Environment, Login, Origin, Settings};
+use cluster::access::{DisposableCluster, Environment, Login, Origin, Settings};
 use containers::docker::Engine;
 use diagnosis::model::Via;
 
@@ -56,7 +56,7 @@ pub fn settings(
         docker_origin: Origin::Flag,
         login,
         via: Some(Via::Endpoints),
-        disposable: Some(Disposable {
+        disposable: Some(DisposableCluster {
             label: names::label(id),
             ports: by_host,
         }),

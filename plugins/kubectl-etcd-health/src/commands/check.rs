@@ -9,7 +9,7 @@ use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{Environment, follows_context, settings, with_password};
 use diagnosis::model::Via;
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
-use kubernetes::{Selection, cluster_roles, current_context};
+use kubernetes::{KubeOptions, cluster_roles, current_context};
 
 use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
 use super::check_args::CheckArgs;
@@ -91,9 +91,9 @@ async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 
 /// The context that was checked. It is empty if the cluster was selected without one.
 fn context_name(access: &AccessArgs) -> String {
-    let selection = Selection {
+    let selection = KubeOptions {
         kubeconfig: access.kube.kubeconfig.clone(),
-        ..Selection::default()
+        ..KubeOptions::default()
     };
     let current = || Some(current_context(&selection).ok()??.name);
     let name = access.kube.context.clone().or_else(current);

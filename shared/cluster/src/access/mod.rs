@@ -13,12 +13,12 @@ mod source;
 
 pub use args::parse_duration;
 pub use nodes::silent_hosts::SilentHosts;
-pub use nodes::{Arrival, DiscoveredNode, DiscoveredNodes, Installation};
-pub use open::{Access, CacheKeys, Earlier, Topology, TopologyCache, open};
+pub use nodes::{DiscoveredNode, DiscoveredNodes, Installation, SourceResult};
+pub use open::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache, open};
 pub(crate) use settings::named::NamedNode;
 pub use settings::{
-    ContextFile, Disposable, Environment, Login, Named, Origin, Settings, follows_context,
-    kubernetes_selection, settings, with_password,
+    ContextFile, DisposableCluster, Environment, Login, NamedTargets, Origin, Settings,
+    follows_context, kube_options, settings, with_password,
 };
 pub use source::docker::container::process_from_inspect;
 pub use source::docker::{EngineTarget, targets as engine_targets};

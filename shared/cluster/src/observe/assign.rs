@@ -6,9 +6,9 @@ use diagnosis::model::{
     KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe,
     ProcessObservation, TlsObservation,
 };
-use etcd_api::{Endpoint, is_unspecific};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-use super::Asked;
+use super::EndpointProbes;
 use super::owners::{Listed, client_endpoints, owners, peer_endpoints};
 use super::reference_list::ReferenceList;
 
@@ -18,14 +18,14 @@ pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 /// Puts answers, processes and nodes to the members of the list. Pure: nothing is asked here.
 pub(crate) fn assign(
     list: &ReferenceList,
-    mut asked: Vec<Asked>,
+    mut probes: Vec<EndpointProbes>,
     mut processes: Vec<ProcessObservation>,
     peer_tls: &[PeerTls],
     kubernetes: Option<&KubernetesObservation>,
     named: &[Endpoint],
 ) -> Vec<MemberObservation> {
     let endpoints = own_endpoints(&list.members);
-    let answers = answers_of(list, &endpoints, &mut asked);
+    let answers = answers_of(list, &endpoints, &mut probes);
     let nodes: Vec<Option<NodeObservation>> = list
         .members
         .iter()
@@ -66,16 +66,16 @@ pub(crate) fn assign(
             .unwrap_or(&process.name)
             .to_owned();
         let own = client_endpoints(&process);
-        let answer = take(&mut asked, |a| speaks_at(&own, &a.endpoint));
+        let answer = take(&mut probes, |a| has_address(&own, &a.endpoint));
         members.push(MemberObservation {
             label,
             process: Some(process),
             ..observed(answer, None)
         });
     }
-    for answer in asked {
+    for answer in probes {
         // A silent address is kept only if the user named it. Others were guessed from flags.
-        let is_unknown = speaks_at(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
+        let is_unknown = has_address(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
         if answer.header().is_some() || list.members.is_empty() || is_unknown {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
@@ -91,7 +91,7 @@ pub(crate) fn assign(
 fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
     let port = usual_port(&list.members);
     let mut members = list.members.iter();
-    members.any(|member| speaks_at(&endpoints_of(member, port), endpoint))
+    members.any(|member| has_address(&endpoints_of(member, port), endpoint))
 }
 
 /// What each member of the list answered: first those that say themselves who they are, then by
@@ -100,67 +100,67 @@ fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
 fn answers_of(
     list: &ReferenceList,
     endpoints: &[Vec<Endpoint>],
-    asked: &mut Vec<Asked>,
-) -> Vec<Option<Asked>> {
-    let is = |member: &ListedMember, asked: &Asked| {
-        asked.header().is_some_and(|h| {
+    probes: &mut Vec<EndpointProbes>,
+) -> Vec<Option<EndpointProbes>> {
+    let is = |member: &ListedMember, probes: &EndpointProbes| {
+        probes.header().is_some_and(|h| {
             h.member_id == member.id && list.cluster_id.is_none_or(|c| c == h.cluster_id)
         })
     };
     let mut answers = Vec::new();
     for (member, own) in list.members.iter().zip(endpoints) {
         // Another's address may lead to it too.
-        let answer = take(asked, |a| is(member, a) && speaks_at(own, &a.endpoint))
-            .or_else(|| take(asked, |a| is(member, a)));
+        let answer = take(probes, |a| is(member, a) && has_address(own, &a.endpoint))
+            .or_else(|| take(probes, |a| is(member, a)));
         answers.push(answer);
     }
     for ((member, slot), own) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if slot.is_none() {
-            *slot = take(asked, |a| speaks_at(own, &a.endpoint)).or_else(|| {
+            *slot = take(probes, |a| has_address(own, &a.endpoint)).or_else(|| {
                 // What answers at another port of the host is somebody else.
-                take(asked, |a| {
+                take(probes, |a| {
                     a.header().is_none() && same_host(member, own, &a.endpoint)
                 })
             });
         }
     }
     // Members that were restored with etcd's default URL all have the same ids.
-    let is_twin = |asked: &Asked| {
-        let own = asked.member_list.value().map(|(_, own)| own);
+    let is_twin = |probes: &EndpointProbes| {
+        let own = probes.member_list.value().map(|(_, own)| own);
         list.members.len() == 1 && own.is_some_and(|own| own.len() == 1 && *own != list.members)
     };
     // Any other answer that is left came from a member's second address, such as a load balancer.
-    asked.retain(|a| is_twin(a) || !list.members.iter().any(|member| is(member, a)));
+    probes.retain(|a| is_twin(a) || !list.members.iter().any(|member| is(member, a)));
     answers
 }
 
 /// The member's name; with its id where another one has that name, too.
 fn label(member: &ListedMember, list: &[ListedMember]) -> String {
     let label = member.label();
-    let namesakes = list.iter().filter(|other| other.label() == label);
-    if namesakes.count() > 1 {
+    let same_name = list.iter().filter(|other| other.label() == label);
+    if same_name.count() > 1 {
         format!("{label}@{}", member.id)
     } else {
         label
     }
 }
 
-fn observed(answer: Option<Asked>, listed: Option<ListedMember>) -> MemberObservation {
+fn observed(answer: Option<EndpointProbes>, listed: Option<ListedMember>) -> MemberObservation {
     let learner = listed.as_ref().is_some_and(|member| member.is_learner);
-    let Some(asked) = answer else {
+    let Some(probes) = answer else {
         return MemberObservation {
             listed,
             ..MemberObservation::default()
         };
     };
-    let linearizable_read = if learner && asked.linearizable_read.error().is_some() {
+    let linearizable_read = if learner && probes.linearizable_read.error().is_some() {
         Probe::Skipped {
             reason: "a learner does not serve linearizable reads".to_owned(),
         }
     } else {
-        asked.linearizable_read
+        probes.linearizable_read
     };
-    let member_list = match asked.member_list {
+    let member_list = match probes.member_list {
         Probe::Answered {
             value: (_, list),
             took_ms,
@@ -174,17 +174,17 @@ fn observed(answer: Option<Asked>, listed: Option<ListedMember>) -> MemberObserv
     };
     MemberObservation {
         listed,
-        endpoint: Some(asked.endpoint.to_string()),
-        status: asked.status,
+        endpoint: Some(probes.endpoint.to_string()),
+        status: probes.status,
         linearizable_read,
-        serializable_read: asked.serializable_read,
+        serializable_read: probes.serializable_read,
         member_list,
-        alarms: asked.alarms,
-        http_health: asked.http_health,
-        http_readyz: asked.http_readyz,
-        metrics: asked.metrics,
-        client_tls: asked.client_tls,
-        clock_offset_seconds: asked.clock_offset_seconds,
+        alarms: probes.alarms,
+        http_health: probes.http_health,
+        http_readyz: probes.http_readyz,
+        metrics: probes.metrics,
+        client_tls: probes.client_tls,
+        clock_offset_seconds: probes.clock_offset_seconds,
         ..MemberObservation::default()
     }
 }
@@ -205,13 +205,13 @@ fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
     let peer_host = peers
         .iter()
         .map(|p| &p.host)
-        .find(|host| !is_unspecific(host));
+        .find(|host| !is_loopback_or_wildcard(host));
     let mut found = Vec::new();
     for url in &member.client_urls {
         let Ok(mut endpoint) = Endpoint::parse(url, true) else {
             continue;
         };
-        if is_unspecific(&endpoint.host)
+        if is_loopback_or_wildcard(&endpoint.host)
             && let Some(host) = peer_host
         {
             endpoint.host.clone_from(host);
@@ -262,13 +262,13 @@ pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     all
 }
 
-fn speaks_at(own: &[Endpoint], endpoint: &Endpoint) -> bool {
+fn has_address(own: &[Endpoint], endpoint: &Endpoint) -> bool {
     own.iter()
         .any(|e| e.host == endpoint.host && e.port == endpoint.port)
 }
 
 fn same_host(member: &ListedMember, own: &[Endpoint], endpoint: &Endpoint) -> bool {
-    !is_unspecific(&endpoint.host)
+    !is_loopback_or_wildcard(&endpoint.host)
         && peer_endpoints(member)
             .iter()
             .chain(own)
@@ -291,8 +291,8 @@ fn node_of(
         .iter()
         .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
         .or_else(|| {
-            let namesakes = list.iter().filter(|other| other.name == member.name);
-            let is_alone = namesakes.count() == 1;
+            let same_name = list.iter().filter(|other| other.name == member.name);
+            let is_alone = same_name.count() == 1;
             nodes
                 .iter()
                 .find(|node| is_alone && node.name == member.name)
@@ -329,25 +329,25 @@ mod tests {
         }
     }
 
-    fn answer(url: &str, member: u64) -> Asked {
+    fn answer(url: &str, member: u64) -> EndpointProbes {
         let header = ResponseHeader {
             cluster_id: ClusterId(1),
             member_id: MemberId(member),
             ..ResponseHeader::default()
         };
-        Asked {
+        EndpointProbes {
             serializable_read: Probe::answered(ReadProbe { header }, Duration::ZERO),
-            ..Asked::not_asked(Endpoint::parse(url, false).unwrap())
+            ..EndpointProbes::not_probed(Endpoint::parse(url, false).unwrap())
         }
     }
 
-    fn endpoints(asked: Vec<Asked>) -> Vec<Option<String>> {
-        let members = assign(&list(), asked, Vec::new(), &[], None, &[]);
+    fn endpoints(probes: Vec<EndpointProbes>) -> Vec<Option<String>> {
+        let members = assign(&list(), probes, Vec::new(), &[], None, &[]);
         members.into_iter().map(|m| m.endpoint).collect()
     }
 
     #[test]
-    fn an_address_that_leads_to_any_member_is_nobody_s() {
+    fn a_shared_address_belongs_to_no_member() {
         let own: Vec<Vec<String>> = own_endpoints(&list().members)
             .into_iter()
             .map(|own| own.iter().map(ToString::to_string).collect())
@@ -364,9 +364,10 @@ mod tests {
 
     #[test]
     fn a_second_answer_of_a_member_makes_no_other_member_of_it() {
-        let silent =
-            Asked::not_asked(Endpoint::parse("http://etcd-2.headless:2379", false).unwrap());
-        let asked = vec![
+        let silent = EndpointProbes::not_probed(
+            Endpoint::parse("http://etcd-2.headless:2379", false).unwrap(),
+        );
+        let probes = vec![
             answer(SERVICE, 1),
             answer("http://127.0.0.1:2379", 3),
             answer("http://etcd-1.headless:2379", 1),
@@ -374,18 +375,20 @@ mod tests {
             answer("http://etcd-3.headless:2379", 3),
         ];
         let expected = [1, 2, 3].map(|id| Some(format!("http://etcd-{id}.headless:2379")));
-        assert_eq!(endpoints(asked), expected);
+        assert_eq!(endpoints(probes), expected);
     }
 
     #[test]
     fn a_silent_address_is_kept_if_it_was_named_and_is_not_listed() {
         let at = |url| Endpoint::parse(url, false).unwrap();
         let (balancer, other) = ("http://balancer:2379", "http://other:2379");
-        let mut asked = vec![answer(balancer, 2)];
-        asked.extend([1, 2, 3].map(|id| answer(&format!("http://etcd-{id}.headless:2379"), id)));
-        asked.extend([SERVICE, other, "http://guessed:2379"].map(|url| Asked::not_asked(at(url))));
+        let mut probes = vec![answer(balancer, 2)];
+        probes.extend([1, 2, 3].map(|id| answer(&format!("http://etcd-{id}.headless:2379"), id)));
+        probes.extend(
+            [SERVICE, other, "http://guessed:2379"].map(|url| EndpointProbes::not_probed(at(url))),
+        );
         let named = [balancer, SERVICE, other].map(at);
-        let members = assign(&list(), asked, Vec::new(), &[], None, &named);
+        let members = assign(&list(), probes, Vec::new(), &[], None, &named);
         let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
         assert_eq!(labels, ["etcd-1", "etcd-2", "etcd-3", "other:2379"]);
         let notes = super::super::named::silent_listed_urls(&named[1..], &members);
@@ -393,17 +396,17 @@ mod tests {
     }
 
     #[test]
-    fn a_member_s_address_that_leads_to_another_is_told() {
+    fn an_address_that_leads_to_another_member_is_reported() {
         let astray = || answer("http://etcd-3.headless:2379", 2);
         let right = || answer("http://etcd-2.headless:2379", 2);
-        for asked in [vec![astray(), right()], vec![right(), astray()]] {
-            let got = endpoints(asked);
+        for probes in [vec![astray(), right()], vec![right(), astray()]] {
+            let got = endpoints(probes);
             assert_eq!(got[2].as_deref(), Some("http://etcd-3.headless:2379"));
         }
     }
 
     #[test]
-    fn what_answers_at_another_port_of_a_silent_member_s_host_is_somebody_else() {
+    fn a_server_on_another_port_is_not_the_silent_member() {
         let stranger = |url: &str| {
             let mut answer = answer(url, 9);
             if let Probe::Answered { value, .. } = &mut answer.serializable_read {
@@ -411,15 +414,15 @@ mod tests {
             }
             answer
         };
-        let asked = |port| {
+        let probes = |port| {
             vec![
                 answer("http://etcd-1.headless:2379", 1),
                 stranger(&format!("http://etcd-2.headless:{port}")),
                 answer("http://etcd-3.headless:2379", 3),
             ]
         };
-        assert_eq!(endpoints(asked(2383))[1], None);
-        let foreign = endpoints(asked(2379)).swap_remove(1);
+        assert_eq!(endpoints(probes(2383))[1], None);
+        let foreign = endpoints(probes(2379)).swap_remove(1);
         assert_eq!(foreign.as_deref(), Some("http://etcd-2.headless:2379"));
     }
 

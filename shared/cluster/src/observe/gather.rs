@@ -21,13 +21,16 @@ use tokio::time::Instant;
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
 use super::owners::peer_endpoints;
-use super::recheck::{self, Doubt};
-use super::{Asked, Asker, Reached, SampleCache, named, neighbours, peer_traffic, reference_list};
-use crate::access::{Access, Arrival};
+use super::recheck::{self, RecheckReason};
+use super::{
+    EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
+    reference_list,
+};
+use crate::access::{Access, SourceResult};
 
 /// After the first member has answered, how long the others may take at most before the revision
 /// for HashKV is fixed. A member that answers later is asked for the same revision.
-const SETTLE: Duration = Duration::from_millis(80);
+const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 
 /// What to observe.
 #[derive(Clone, Debug, Default)]
@@ -42,8 +45,8 @@ pub struct ObserveOptions {
     pub only_known: bool,
 }
 
-enum Done {
-    Asked(Box<Asked>),
+enum TaskResult {
+    EndpointProbes(Box<EndpointProbes>),
     Peer(PeerTls),
     Hash(Endpoint, Probe<HashKv>),
 }
@@ -52,7 +55,7 @@ enum Done {
 /// each call has its own deadline, and what is found on the way is asked as soon as it is known.
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
-    let asker = Asker {
+    let prober = Prober {
         dialer: access.dialer()?,
         etcdctl: access.etcdctl.clone(),
         // A forward ends at the pod's loopback, where the peer port does not listen.
@@ -60,26 +63,27 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             access.report.via,
             Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
         ),
-        verifier: true_verifier(&access.tls)?,
-        trusts_anyone: access.tls.insecure,
+        verifier: strict_verifier(&access.tls)?,
+        skips_verification: access.tls.insecure,
         call_timeout: settings.command_timeout,
         login: access.login.clone(),
         sample: options.sample,
     };
-    let (tell, heard) = mpsc::unbounded_channel();
-    let mut gathering = Gathering {
-        asker,
+    let (notify, response_receiver) = mpsc::unbounded_channel();
+    let mut collector = Collector {
+        prober,
         hash: !options.without_hash,
         tasks: JoinSet::new(),
         started: HashSet::new(),
-        asking: 0,
+        pending: 0,
         reached: Vec::new(),
-        news: tell,
-        heard,
-        asked: Vec::new(),
+        response_sender: notify,
+        response_receiver,
+        probes: Vec::new(),
         hashes: Vec::new(),
         hash_revisions: None,
-        by_processes: matches!(access.report.via, Via::Docker | Via::Ssh) && !options.only_known,
+        follows_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
+            && !options.only_known,
         peers: Vec::new(),
         processes: Vec::new(),
         kubernetes: None,
@@ -90,63 +94,66 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let mut report = access.report.clone();
     let seeds = access.seeds.clone();
     // Who names endpoints says which cluster is meant.
-    let meant = match report.via {
+    let target = match report.via {
         Via::Endpoints => seeds.clone(),
         _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
-    gathering.run(seeds, access).await;
+    collector.run(seeds, access).await;
     settings.nodes.check_connections()?;
 
-    let (processes, asked) = (&mut gathering.processes, &mut gathering.asked);
+    let (processes, probes) = (&mut collector.processes, &mut collector.probes);
     if !settings.with_neighbours {
-        let apart = neighbours::set_apart(&meant, &expected.members, processes, asked);
-        gathering.notes.extend(apart);
+        let apart =
+            neighbours::exclude_other_clusters(&target, &expected.members, processes, probes);
+        collector.notes.extend(apart);
     }
     let mut list =
-        reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
-    if let Some(doubt) = recheck::due(&list, &gathering.asked) {
-        gathering.look_again(doubt).await;
-        list = reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
+        reference_list::choose(&collector.probes, &collector.processes, &expected.members);
+    if let Some(reason) = recheck::reason_for(&list, &collector.probes) {
+        collector.recheck(reason).await;
+        list = reference_list::choose(&collector.probes, &collector.processes, &expected.members);
     }
-    gathering.notes.extend(reference_list::estrangement(
-        &list,
-        &gathering.asked,
-        &expected,
-    ));
-    let hash_revisions = gathering.hash_revisions.take().unwrap_or_default();
+    collector
+        .notes
+        .extend(reference_list::replaced_cluster_note(
+            &list,
+            &collector.probes,
+            &expected,
+        ));
+    let hash_revisions = collector.hash_revisions.take().unwrap_or_default();
     let hash_revision = list.cluster_id.and_then(|id| hash_revisions.get(&id));
     let hash_revision = hash_revision.copied();
-    let hashes = std::mem::take(&mut gathering.hashes);
-    let silent: Vec<Endpoint> = gathering
-        .asked
+    let hashes = std::mem::take(&mut collector.hashes);
+    let silent: Vec<Endpoint> = collector
+        .probes
         .iter()
-        .filter(|asked| asked.header().is_none())
-        .map(|asked| asked.endpoint.clone())
+        .filter(|probes| probes.header().is_none())
+        .map(|probes| probes.endpoint.clone())
         .filter(|endpoint| expected.named.endpoints.contains(endpoint))
         .collect();
     let mut members = assign(
         &list,
-        gathering.asked,
-        gathering.processes,
-        &gathering.peers,
-        gathering.kubernetes.as_ref(),
+        collector.probes,
+        collector.processes,
+        &collector.peers,
+        collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
     let notes = named::silent_listed_urls(&silent, &members);
-    gathering.notes.extend(notes);
+    collector.notes.extend(notes);
     // Without an answer there is no list to compare a node with, and the notes report its failure.
     if members.iter().any(MemberObservation::answered) {
         members.extend(named::unmatched_nodes(
             &expected.named.nodes,
             &members,
-            &gathering.without_process,
+            &collector.without_process,
             report.distribution,
         ));
     }
-    let from_api = || gathering.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+    let from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
     let listeners = HttpListeners {
-        asker: &gathering.asker,
+        prober: &collector.prober,
         nodes: &settings.nodes,
         via: report.via,
         distribution: report.distribution.or_else(from_api),
@@ -167,8 +174,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             value.before = cache.exchange(id, &value.now);
         }
     }
-    report.notes = gathering.notes;
-    let failures = gathering.without_process.into_iter();
+    report.notes = collector.notes;
+    let failures = collector.without_process.into_iter();
     report.without_process = failures.map(|(_, note)| note).collect();
     Ok(Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
@@ -178,13 +185,13 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         list_source: list.source,
         members,
         hash_revision,
-        kubernetes: gathering.kubernetes,
+        kubernetes: collector.kubernetes,
         manifest_folders,
     })
 }
 
 /// The verifier that tells whether a certificate is good, also where `insecure` accepts any.
-fn true_verifier(
+fn strict_verifier(
     tls: &TlsMaterial,
 ) -> Result<Arc<dyn rustls::client::danger::ServerCertVerifier>, ShownError> {
     let strict = TlsMaterial {
@@ -196,24 +203,24 @@ fn true_verifier(
     Ok(net::server_verifier(&strict)?)
 }
 
-struct Gathering {
-    asker: Asker,
+struct Collector {
+    prober: Prober,
     hash: bool,
-    tasks: JoinSet<Done>,
+    tasks: JoinSet<TaskResult>,
     /// Client and peer endpoints that were begun.
     started: HashSet<String>,
     /// Members of which it is not known yet whether they answer.
-    asking: usize,
+    pending: usize,
     /// Those of which it is known.
-    reached: Vec<Arc<Reached>>,
-    news: mpsc::UnboundedSender<Reached>,
-    heard: mpsc::UnboundedReceiver<Reached>,
-    asked: Vec<Asked>,
+    reached: Vec<Arc<FirstResponse>>,
+    response_sender: mpsc::UnboundedSender<FirstResponse>,
+    response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
+    probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether the processes told the endpoints, so that one that comes late tells more.
-    by_processes: bool,
+    follows_processes: bool,
     peers: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
@@ -222,19 +229,19 @@ struct Gathering {
     without_process: Vec<(String, String)>,
 }
 
-impl Gathering {
+impl Collector {
     async fn run(&mut self, seeds: Vec<Endpoint>, mut access: Access) {
         for seed in seeds {
-            self.ask(seed);
+            self.probe(seed);
         }
-        self.ask_members(&access.expected.members);
+        self.probe_members(&access.expected.members);
         let mut kubernetes = access.kubernetes.take();
         let mut processes_open = true;
         let mut settle: Option<Instant> = None;
         loop {
-            while let Ok(reached) = self.heard.try_recv() {
-                if self.reach(reached) && settle.is_none() {
-                    settle = Some(Instant::now() + SETTLE);
+            while let Ok(reached) = self.response_receiver.try_recv() {
+                if self.record_response(reached) && settle.is_none() {
+                    settle = Some(Instant::now() + HASH_REVISION_WAIT);
                 }
             }
             let hashing = self.hash && self.hash_revisions.is_none() && settle.is_some();
@@ -242,9 +249,9 @@ impl Gathering {
                 break;
             }
             if self.tasks.is_empty() && processes_open && !hashing {
-                access.silent.tell(self.silent_hosts());
+                access.silent.notify(self.silent_hosts());
             }
-            if hashing && self.asking == 0 {
+            if hashing && self.pending == 0 {
                 self.fix_hash_revisions();
                 continue;
             }
@@ -264,25 +271,25 @@ impl Gathering {
                 Some(done) = self.tasks.join_next() => {
                     // None is ever aborted, and a panic ends the program (`error::report_panics`).
                     if let Ok(done) = done {
-                        self.take(done);
+                        self.record_result(done);
                     }
                 }
-                Some(reached) = self.heard.recv() => {
-                    if self.reach(reached) && settle.is_none() {
-                        settle = Some(Instant::now() + SETTLE);
+                Some(reached) = self.response_receiver.recv() => {
+                    if self.record_response(reached) && settle.is_none() {
+                        settle = Some(Instant::now() + HASH_REVISION_WAIT);
                     }
                 }
                 arrival = access.processes.recv(), if processes_open => match arrival {
-                    Some(arrival) => self.process(arrival),
+                    Some(arrival) => self.record_process(arrival),
                     None => processes_open = false,
                 },
                 arrival = kube => {
                     match arrival {
-                        Some(Arrival::Found(found)) => {
+                        Some(SourceResult::Found(found)) => {
                             self.notes.extend(found.notes.iter().cloned());
                             self.kubernetes = Some(found);
                         }
-                        Some(Arrival::Missing { place, error }) => {
+                        Some(SourceResult::Missing { place, error }) => {
                             self.kubernetes = Some(KubernetesObservation {
                                 server: place,
                                 reachable: Some(Err(error.message().to_owned())),
@@ -298,51 +305,53 @@ impl Gathering {
         }
     }
 
-    fn ask(&mut self, endpoint: Endpoint) {
+    fn probe(&mut self, endpoint: Endpoint) {
         if self.started.insert(endpoint.authority()) {
-            let asker = self.asker.clone();
-            self.asking += 1;
-            let news = self.news.clone();
+            let prober = self.prober.clone();
+            self.pending += 1;
+            let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
                 // Nobody to tell: all is over.
-                let tell = |reached| drop(news.send(reached));
-                Done::Asked(Box::new(asker.ask_telling(endpoint, tell).await))
+                let notify = |reached| drop(response_sender.send(reached));
+                TaskResult::EndpointProbes(Box::new(
+                    prober.probe_and_notify(endpoint, notify).await,
+                ))
             });
         }
     }
 
     /// Asks the members of a list, but those of which an endpoint is being asked already.
-    fn ask_members(&mut self, list: &[ListedMember]) {
+    fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(own_endpoints(list)) {
-            self.ask_member(member, endpoints);
+            self.probe_member(member, endpoints);
         }
     }
 
-    fn ask_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
+    fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
         let begun = endpoints
             .iter()
             .any(|e| self.started.contains(&e.authority()));
         if let (false, Some(first)) = (begun, endpoints.into_iter().next()) {
-            self.ask(first);
+            self.probe(first);
         }
         for peer in peer_endpoints(member) {
-            if !self.asker.reaches_peers {
+            if !self.prober.reaches_peers {
                 break;
             }
             if peer.tls && self.started.insert(format!("peer {}", peer.authority())) {
-                let asker = self.asker.clone();
+                let prober = self.prober.clone();
                 self.tasks.spawn(async move {
-                    let probe = asker.tls(&peer).await;
-                    Done::Peer((peer, probe))
+                    let probe = prober.tls(&peer).await;
+                    TaskResult::Peer((peer, probe))
                 });
             }
         }
     }
 
     /// Takes note that a member answers, or does not; tells whether it does.
-    fn reach(&mut self, reached: Reached) -> bool {
-        self.asking = self.asking.saturating_sub(1);
-        self.ask_members(&reached.list);
+    fn record_response(&mut self, reached: FirstResponse) -> bool {
+        self.pending = self.pending.saturating_sub(1);
+        self.probe_members(&reached.list);
         let answers = reached.header.is_some();
         let reached = Arc::new(reached);
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, reached.header) {
@@ -354,21 +363,21 @@ impl Gathering {
         answers
     }
 
-    fn take(&mut self, done: Done) {
+    fn record_result(&mut self, done: TaskResult) {
         match done {
-            Done::Asked(asked) => self.asked.push(*asked),
-            Done::Peer(peer) => self.peers.push(peer),
-            Done::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
+            TaskResult::EndpointProbes(probes) => self.probes.push(*probes),
+            TaskResult::Peer(peer) => self.peers.push(peer),
+            TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
         }
     }
 
     /// Hosts whose member gives no sign, where another's answer shows that there is a way from here.
     fn silent_hosts(&self) -> BTreeSet<String> {
-        if self.asked.iter().all(|asked| asked.header().is_none()) {
+        if self.probes.iter().all(|probes| probes.header().is_none()) {
             return BTreeSet::new();
         }
-        let is_silent = |asked: &&Asked| {
-            asked.status.error().is_some_and(|error| {
+        let is_silent = |probes: &&EndpointProbes| {
+            probes.status.error().is_some_and(|error| {
                 matches!(
                     error.kind,
                     ProbeErrorKind::DialTimeout
@@ -377,40 +386,40 @@ impl Gathering {
                 )
             })
         };
-        let silent = self.asked.iter().filter(is_silent);
-        silent.map(|asked| asked.endpoint.host.clone()).collect()
+        let silent = self.probes.iter().filter(is_silent);
+        silent.map(|probes| probes.endpoint.host.clone()).collect()
     }
 
     /// Asks once more, and puts the new answers in the place of the old ones.
-    async fn look_again(&mut self, doubt: Doubt) {
-        let look = recheck::take(&self.asker, &self.asked, doubt).await;
-        self.notes.extend(look.note);
-        for answer in look.answers {
+    async fn recheck(&mut self, reason: RecheckReason) {
+        let result = recheck::run(&self.prober, &self.probes, reason).await;
+        self.notes.extend(result.note);
+        for answer in result.answers {
             let old = self
-                .asked
+                .probes
                 .iter_mut()
                 .find(|a| a.endpoint == answer.endpoint);
             if let Some(old) = old {
                 // Those have their two samples.
                 let metrics = std::mem::take(&mut old.metrics);
-                *old = Asked { metrics, ..answer };
+                *old = EndpointProbes { metrics, ..answer };
             }
         }
     }
 
-    fn process(&mut self, arrival: Arrival<ProcessObservation>) {
+    fn record_process(&mut self, arrival: SourceResult<ProcessObservation>) {
         match arrival {
-            Arrival::Found(process) => {
+            SourceResult::Found(process) => {
                 // The first engine to answer may be that of a member which has made a cluster of its
                 // own, and knows nobody else.
-                if self.by_processes {
+                if self.follows_processes {
                     for endpoint in endpoints_of(&process.config) {
-                        self.ask(endpoint);
+                        self.probe(endpoint);
                     }
                 }
                 self.processes.push(process);
             }
-            Arrival::Missing { place, error } => {
+            SourceResult::Missing { place, error } => {
                 let message = error.message();
                 let note = if message.contains(&place) {
                     message.to_owned()
@@ -444,12 +453,12 @@ impl Gathering {
         self.hash_revisions = Some(revisions);
     }
 
-    fn spawn_hash(&mut self, reached: &Arc<Reached>, revision: i64) {
-        let asker = self.asker.clone();
+    fn spawn_hash(&mut self, reached: &Arc<FirstResponse>, revision: i64) {
+        let prober = self.prober.clone();
         let reached = Arc::clone(reached);
         self.tasks.spawn(async move {
-            let hash = asker.hash(&reached, revision).await;
-            Done::Hash(reached.endpoint.clone(), hash)
+            let hash = prober.hash(&reached, revision).await;
+            TaskResult::Hash(reached.endpoint.clone(), hash)
         });
     }
 }
@@ -472,7 +481,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_young_stranger_does_not_set_the_revision_that_the_others_are_compared_at() {
+    fn each_cluster_has_its_own_hash_revision() {
         let header = |cluster, revision| ResponseHeader {
             cluster_id: ClusterId(cluster),
             revision,

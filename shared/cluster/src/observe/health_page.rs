@@ -39,12 +39,12 @@ pub fn readyz(url: String, page: &HttpPage) -> HttpHealth {
 
 /// An answer that took longer than this says nothing of the clock: the header may be written at
 /// its beginning or at its end.
-const PROMPT: Duration = Duration::from_millis(500);
+const MAX_CLOCK_LATENCY: Duration = Duration::from_millis(500);
 
 /// The server's clock minus ours in seconds. The header has whole seconds: half of one is added,
 /// so the error is at most half a second plus half the time that the answer took.
 pub(crate) fn clock_offset(page: &HttpPage) -> Option<f64> {
-    if page.took > PROMPT {
+    if page.took > MAX_CLOCK_LATENCY {
         return None;
     }
     let server = page.date?.as_second() as f64 + 0.5;

@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// A healthy linearizable read takes milliseconds: after this long another is sent beside it.
-pub const PATIENCE: Duration = Duration::from_millis(1500);
+pub const HEDGE_DELAY: Duration = Duration::from_millis(1500);
 
 /// Between an answer without a leader and the next read.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -20,8 +20,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// cluster's late answer is an answer.
 pub(crate) async fn first_answer<T, F>(
     total: Duration,
-    patience: Duration,
-    ask: impl Fn(Duration) -> F,
+    hedge_delay: Duration,
+    read: impl Fn(Duration) -> F,
 ) -> Result<(T, Duration), EtcdError>
 where
     F: Future<Output = Result<T, EtcdError>>,
@@ -29,21 +29,21 @@ where
     let end = Instant::now() + total;
     let send = || {
         let began = Instant::now();
-        let answer = ask(end.saturating_duration_since(began));
+        let answer = read(end.saturating_duration_since(began));
         async move { (answer.await, began.elapsed()) }
     };
-    let mut asked = FuturesUnordered::new();
-    asked.push(send());
-    let mut next = Instant::now() + patience;
+    let mut in_flight = FuturesUnordered::new();
+    in_flight.push(send());
+    let mut next = Instant::now() + hedge_delay;
     loop {
         let error = tokio::select! {
-            Some((answer, took)) = asked.next() => match answer {
+            Some((answer, took)) = in_flight.next() => match answer {
                 Ok(answer) => return Ok((answer, took)),
                 Err(error) => error,
             },
             () = sleep_until(next), if next < end => {
-                asked.push(send());
-                next = Instant::now() + patience;
+                in_flight.push(send());
+                next = Instant::now() + hedge_delay;
                 continue;
             }
         };
@@ -52,17 +52,17 @@ where
             ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
         );
         if !may_change || Instant::now() + PAUSE >= end {
-            return Err(after(total, error));
+            return Err(with_total_timeout(total, error));
         }
-        if asked.is_empty() {
+        if in_flight.is_empty() {
             sleep(PAUSE).await;
-            asked.push(send());
+            in_flight.push(send());
         }
     }
 }
 
 /// The last read had less time than all of them together.
-fn after(total: Duration, error: EtcdError) -> EtcdError {
+fn with_total_timeout(total: Duration, error: EtcdError) -> EtcdError {
     match error {
         EtcdError::NoAnswer { endpoint, call, .. } => EtcdError::NoAnswer {
             endpoint,

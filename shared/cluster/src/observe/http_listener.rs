@@ -14,7 +14,7 @@ use diagnosis::model::{Distribution, MemberObservation, Probe, ProbeErrorKind, V
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use machine::{Machine, Socket};
 
-use super::Asker;
+use super::Prober;
 use crate::access::DiscoveredNodes;
 
 const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
@@ -22,7 +22,7 @@ const ONLY_LOOPBACK: &str =
     "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
 
 pub(super) struct HttpListeners<'a> {
-    pub asker: &'a Asker,
+    pub prober: &'a Prober,
     pub nodes: &'a DiscoveredNodes,
     pub via: Via,
     pub distribution: Option<Distribution>,
@@ -50,8 +50,8 @@ impl HttpListeners<'_> {
         let own_series = member
             .id()
             .map(|id| format!("etcd_server_id{{server_id=\"{id}\"}}"));
-        for (asker, endpoint) in routes {
-            let http = asker.http(&endpoint).await;
+        for (prober, endpoint) in routes {
+            let http = prober.http(&endpoint).await;
             // Another etcd can have that port, for example if the member has its own network.
             let series = http.metrics.value().map(|metrics| &metrics.now.values);
             if series
@@ -85,17 +85,17 @@ impl HttpListeners<'_> {
     }
 
     /// How to reach a listener, if this access method can.
-    fn route(&self, member: &MemberObservation, listener: &Endpoint) -> Option<(Asker, Endpoint)> {
+    fn route(&self, member: &MemberObservation, listener: &Endpoint) -> Option<(Prober, Endpoint)> {
         let address = listener.host.parse::<IpAddr>().ok();
         let is_loopback = listener.host == "localhost" || address.is_some_and(|a| a.is_loopback());
-        let mut asker = self.asker.clone();
+        let mut prober = self.prober.clone();
         // A port-forward ends at the loopback address of the pod that has the member's address.
         if !is_loopback || matches!(self.via, Via::ApiPortforward | Via::ApiHelper) {
             let host = Endpoint::parse(member.endpoint.as_deref()?, true)
                 .ok()?
                 .host;
             return Some((
-                asker,
+                prober,
                 Endpoint {
                     host,
                     ..listener.clone()
@@ -103,8 +103,8 @@ impl HttpListeners<'_> {
             ));
         }
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
-        asker.dialer = asker.dialer.over(Arc::new(FromNode(machine)));
-        Some((asker, listener.clone()))
+        prober.dialer = prober.dialer.over(Arc::new(FromNode(machine)));
+        Some((prober, listener.clone()))
     }
 }
 

@@ -17,5 +17,5 @@ mod reference_list;
 mod sample_cache;
 
 pub use gather::{ObserveOptions, observe};
-pub use probe::{Asked, Asker, Reached};
+pub use probe::{EndpointProbes, FirstResponse, Prober};
 pub use sample_cache::SampleCache;

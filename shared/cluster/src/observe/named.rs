@@ -6,7 +6,7 @@
 //! may then be the only evidence that the cluster had other members.
 
 use diagnosis::model::{Distribution, MemberObservation, Probe};
-use etcd_api::{Endpoint, is_unspecific};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::owners::peer_endpoints;
 use crate::access::NamedNode;
@@ -63,7 +63,10 @@ fn runs_on(
         own.push(node.name.clone());
         own.extend(node.addresses.iter().cloned());
     }
-    let mut names = node.names.iter().filter(|name| !is_unspecific(name));
+    let mut names = node
+        .names
+        .iter()
+        .filter(|name| !is_loopback_or_wildcard(name));
     names.any(|name| {
         own.contains(name) || distribution.is_some_and(|it| it.is_same_node(&listed.name, name))
     })

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use diagnosis::model::{ListedMember, ProcessObservation};
-use etcd_api::{Endpoint, is_unspecific};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-use super::Asked;
+use super::EndpointProbes;
 
 /// etcd's usual client port.
 const CLIENT_PORT: u16 = 2379;
@@ -28,21 +28,21 @@ struct Addresses {
 ///
 /// Members of one cluster name each other in their settings and lists; so does one that was started with
 /// a wrong list of its own, by its address at least. Whatever names no address stays.
-pub(crate) fn set_apart(
+pub(crate) fn exclude_other_clusters(
     named: &[Endpoint],
     known: &[ListedMember],
     processes: &mut Vec<ProcessObservation>,
-    asked: &mut Vec<Asked>,
+    probes: &mut Vec<EndpointProbes>,
 ) -> Option<String> {
     let mut clusters: Vec<Addresses> = Vec::new();
     let of_processes = processes.iter().map(Addresses::of_process);
-    let of_answers = asked.iter().map(Addresses::of_answer);
+    let of_answers = probes.iter().map(Addresses::of_answer);
     let of_known = std::iter::once(Addresses::of_list(known));
     for addresses in of_processes.chain(of_answers).chain(of_known) {
         join(&mut clusters, addresses);
     }
     // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
-    let answers = asked
+    let answers = probes
         .iter()
         .filter(|answer| named.contains(&answer.endpoint));
     let answers: Vec<Addresses> = answers.map(Addresses::of_answer).collect();
@@ -52,7 +52,7 @@ pub(crate) fn set_apart(
             || answers.iter().any(|answer| cluster.shares(answer))
     };
     let best = clusters.iter().map(Addresses::port).min();
-    let (meant, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
+    let (target, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
         if named.is_empty() {
             Some(cluster.port()) == best
         } else {
@@ -61,14 +61,14 @@ pub(crate) fn set_apart(
     });
     let beside: Vec<Addresses> = others
         .into_iter()
-        .filter(|other| meant.iter().any(|meant| other.runs_beside(meant)))
+        .filter(|other| target.iter().any(|target| other.runs_beside(target)))
         .collect();
     if beside.is_empty() {
         return None;
     }
     let is_beside = |addresses: Addresses| beside.iter().any(|other| other.shares(&addresses));
     processes.retain(|process| !is_beside(Addresses::of_process(process)));
-    asked.retain(|answer| !is_beside(Addresses::of_answer(answer)));
+    probes.retain(|answer| !is_beside(Addresses::of_answer(answer)));
     let clients = beside.iter().flat_map(|other| &other.clients);
     let clients: Vec<String> = clients.map(authority).collect();
     Some(format!(
@@ -106,13 +106,13 @@ impl Addresses {
         }
     }
 
-    fn of_answer(asked: &Asked) -> Self {
-        let mut found = match asked.member_list.value() {
+    fn of_answer(probes: &EndpointProbes) -> Self {
+        let mut found = match probes.member_list.value() {
             Some((_, list)) => Self::of_list(list),
             None => Self::default(),
         };
-        if !is_unspecific(&asked.endpoint.host) {
-            found.clients.insert(address(&asked.endpoint));
+        if !is_loopback_or_wildcard(&probes.endpoint.host) {
+            found.clients.insert(address(&probes.endpoint));
         }
         found
     }
@@ -156,7 +156,7 @@ impl Addresses {
 /// Those that lead to one machine.
 fn specific<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
     urls.filter_map(|url| Endpoint::parse(url, true).ok())
-        .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
         .map(|endpoint| address(&endpoint))
         .collect()
 }
@@ -202,8 +202,8 @@ mod tests {
         }
     }
 
-    fn silent(url: &str) -> Asked {
-        Asked::not_asked(Endpoint::parse(url, true).unwrap())
+    fn silent(url: &str) -> EndpointProbes {
+        EndpointProbes::not_probed(Endpoint::parse(url, true).unwrap())
     }
 
     const ALL: &[usize] = &[1, 2, 3];
@@ -212,36 +212,36 @@ mod tests {
         named: &[&str],
         processes: Vec<ProcessObservation>,
     ) -> (Vec<String>, Vec<String>, bool) {
-        let (mut processes, mut asked) = (processes, Vec::new());
+        let (mut processes, mut probes) = (processes, Vec::new());
         for port in [2379, 2383] {
-            asked.push(silent(&format!("https://10.0.0.2:{port}")));
+            probes.push(silent(&format!("https://10.0.0.2:{port}")));
         }
         let named: Vec<_> = named
             .iter()
             .map(|url| Endpoint::parse(url, true).unwrap())
             .collect();
-        let note = set_apart(&named, &[], &mut processes, &mut asked);
+        let note = exclude_other_clusters(&named, &[], &mut processes, &mut probes);
         let names = processes.into_iter().map(|process| process.name);
-        let asked = asked.iter().map(|asked| asked.endpoint.authority());
-        (names.collect(), asked.collect(), note.is_some())
+        let probes = probes.iter().map(|probes| probes.endpoint.authority());
+        (names.collect(), probes.collect(), note.is_some())
     }
 
     #[test]
-    fn a_second_cluster_on_the_same_nodes_is_set_apart_also_where_only_it_lives() {
+    fn a_second_cluster_is_excluded_even_on_a_node_where_it_runs_alone() {
         let both = || {
             let of = |port, peer| move |index| process(index, ALL, port, peer);
             let events = [1, 2, 3].map(of(2383, 2382));
             let main = [1, 3].map(of(2379, 2380));
             events.into_iter().chain(main).collect::<Vec<_>>()
         };
-        let (names, asked, told) = left(&[], both());
+        let (names, probes, told) = left(&[], both());
         assert_eq!(names, ["etcd-2379"; 2]);
-        assert_eq!(asked, ["10.0.0.2:2379"]);
+        assert_eq!(probes, ["10.0.0.2:2379"]);
         assert!(told);
         // Who names the other one means it.
-        let (names, asked, _) = left(&["https://10.0.0.1:2383"], both());
+        let (names, probes, _) = left(&["https://10.0.0.1:2383"], both());
         assert_eq!(names, ["etcd-2383"; 3]);
-        assert_eq!(asked, ["10.0.0.2:2383"]);
+        assert_eq!(probes, ["10.0.0.2:2383"]);
     }
 
     #[test]
@@ -251,12 +251,18 @@ mod tests {
         for peer in [2380, 2390] {
             let wrong = process(2, &[2], 2379, peer);
             let mut processes = vec![main(1), wrong, main(3)];
-            assert_eq!(set_apart(&[], &[], &mut processes, &mut Vec::new()), None);
+            assert_eq!(
+                exclude_other_clusters(&[], &[], &mut processes, &mut Vec::new()),
+                None
+            );
             assert_eq!(processes.len(), 3);
         }
         // Each node made a cluster of its own: no neighbours, but several clusters.
         let mut processes: Vec<_> = [1, 2, 3].map(|n| process(n, &[n], 2379, 2380)).into();
-        assert_eq!(set_apart(&[], &[], &mut processes, &mut Vec::new()), None);
+        assert_eq!(
+            exclude_other_clusters(&[], &[], &mut processes, &mut Vec::new()),
+            None
+        );
         assert_eq!(processes.len(), 3);
     }
 }

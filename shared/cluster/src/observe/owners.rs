@@ -6,7 +6,7 @@ use std::cell::OnceCell;
 use std::cmp::Reverse;
 
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
-use etcd_api::{Endpoint, is_unspecific};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 /// A member of the list with what else is known of it.
 pub struct Listed<'a> {
@@ -27,8 +27,8 @@ struct Unclaimed {
 
 /// What can show whose a process is, the surest first. A peer URL is the only thing that etcd itself
 /// keeps unique; two members may have one name.
-const SIGNS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
-    |p, listed| p.speaks_for(listed),
+const MATCHERS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
+    |p, listed| p.advertises_peer_url(listed),
     |p, listed| p.clients().iter().any(|own| listed.endpoints.contains(own)),
     |p, listed| p.logged() == Some(listed.member.id),
     |p, listed| {
@@ -56,48 +56,51 @@ pub fn owners(
     processes: &mut Vec<ProcessObservation>,
 ) -> Vec<Option<ProcessObservation>> {
     let mut owned: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
-    let mut left: Vec<Unclaimed> = std::mem::take(processes)
+    let mut unclaimed: Vec<Unclaimed> = std::mem::take(processes)
         .into_iter()
         .map(|process| Unclaimed {
             process,
             logged: OnceCell::new(),
         })
         .collect();
-    for (strength, shows) in SIGNS.iter().enumerate() {
+    for (rank, matches) in MATCHERS.iter().enumerate() {
         for (at, listed) in list.iter().enumerate() {
             let has_one = owned.get(at).is_none_or(Option::is_some);
-            if has_one || left.is_empty() {
+            if has_one || unclaimed.is_empty() {
                 continue;
             }
-            let is_its_alone = |p: &Unclaimed| {
-                shows(p, listed)
-                    && list.iter().filter(|other| shows(p, other)).count() == 1
+            let matches_only_this = |p: &Unclaimed| {
+                matches(p, listed)
+                    && list.iter().filter(|other| matches(p, other)).count() == 1
                     // What says that it is another one is not taken for this one by less.
-                    && (strength == 0 || !list.iter().any(|other| p.speaks_for(other)))
+                    && (rank == 0 || !list.iter().any(|other| p.advertises_peer_url(other)))
             };
-            let claimed: Vec<usize> = (0..left.len())
-                .filter(|index| left.get(*index).is_some_and(is_its_alone))
+            let claimed: Vec<usize> = (0..unclaimed.len())
+                .filter(|index| unclaimed.get(*index).is_some_and(matches_only_this))
                 .collect();
             // Several lives of one member have its URL; of several with its name any may be another's.
             let best = match claimed.as_slice() {
                 [one] => Some(*one),
-                _ if strength == 0 => claimed.iter().copied().max_by_key(|index| {
-                    (left.get(*index).map(Unclaimed::is_alive), Reverse(*index))
+                _ if rank == 0 => claimed.iter().copied().max_by_key(|index| {
+                    (
+                        unclaimed.get(*index).map(Unclaimed::is_alive),
+                        Reverse(*index),
+                    )
                 }),
                 _ => None,
             };
             if let (Some(index), Some(slot)) = (best, owned.get_mut(at)) {
-                *slot = Some(left.remove(index).process);
+                *slot = Some(unclaimed.remove(index).process);
             }
         }
     }
-    processes.extend(left.into_iter().map(|p| p.process));
+    processes.extend(unclaimed.into_iter().map(|p| p.process));
     owned
 }
 
 impl Unclaimed {
     /// Whether it advertises the member's peer URL.
-    fn speaks_for(&self, listed: &Listed<'_>) -> bool {
+    fn advertises_peer_url(&self, listed: &Listed<'_>) -> bool {
         let own = endpoints(&self.process, &["initial-advertise-peer-urls"]);
         let peers = peer_endpoints(listed.member);
         own.iter().any(|own| {
@@ -142,7 +145,7 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .filter_map(|flag| process.config.get(flag))
         .flat_map(|urls| urls.split(','))
         .filter_map(|url| Endpoint::parse(url, true).ok())
-        .filter(|endpoint| !is_unspecific(&endpoint.host))
+        .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
         .collect()
 }
 
@@ -240,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_lives_of_one_member_the_living_one_counts() {
+    fn a_running_process_is_preferred_to_an_exited_one() {
         let own = [
             "--name=etcd-n3",
             "--initial-advertise-peer-urls=https://10.0.0.3:2380",

@@ -90,7 +90,7 @@ async fn received_now(
 ) -> Option<f64> {
     let endpoint = Endpoint::parse(peer.endpoint.as_ref()?, true).ok()?;
     let mut peer = peer.clone();
-    peer.metrics = listeners.asker.http(&endpoint).await.metrics;
+    peer.metrics = listeners.prober.http(&endpoint).await.metrics;
     listeners.complete(&mut peer).await;
     received(&peer, from)
 }

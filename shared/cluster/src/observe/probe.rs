@@ -16,16 +16,16 @@ use rustls::client::danger::ServerCertVerifier;
 use tokio::sync::oneshot;
 
 use super::health_page;
-use super::hedged_read::{PATIENCE, first_answer};
+use super::hedged_read::{HEDGE_DELAY, first_answer};
 use crate::access::Login;
-use crate::access::api::etcdctl::{EtcdctlAnswers, PodAsker};
+use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
 /// How long `/readyz` waits for an idle connection before it opens its own.
-const QUICK_PAGES: Duration = Duration::from_millis(50);
+const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
 
 /// Everything that one endpoint answered.
 #[derive(Clone)]
-pub struct Asked {
+pub struct EndpointProbes {
     /// Where.
     pub endpoint: Endpoint,
     /// Status.
@@ -52,10 +52,10 @@ pub struct Asked {
     pub client: Option<EtcdClient>,
 }
 
-impl Asked {
+impl EndpointProbes {
     /// Nothing yet.
     #[cfg(test)]
-    pub(super) fn not_asked(endpoint: Endpoint) -> Self {
+    pub(super) fn not_probed(endpoint: Endpoint) -> Self {
         Self {
             endpoint,
             status: Probe::NotTried,
@@ -98,7 +98,7 @@ fn header(
 }
 
 /// What of an endpoint others wait for; told before its pages are there.
-pub struct Reached {
+pub struct FirstResponse {
     /// Where.
     pub endpoint: Endpoint,
     /// Who answered; none where nobody did.
@@ -109,7 +109,7 @@ pub struct Reached {
     pub client: Option<EtcdClient>,
 }
 
-impl Asked {
+impl EndpointProbes {
     /// Gives every gRPC call the one failure that explains them all.
     fn all_failed(&mut self, error: &ProbeError) {
         fn failed<T>(error: &ProbeError) -> Probe<T> {
@@ -127,17 +127,17 @@ impl Asked {
 
 /// Asks single endpoints.
 #[derive(Clone)]
-pub struct Asker {
+pub struct Prober {
     /// Opens connections.
     pub dialer: Dialer,
     /// Where there are none to be had: etcdctl in the members' pods.
-    pub etcdctl: Option<PodAsker>,
+    pub etcdctl: Option<PodEtcdctl>,
     /// Whether the peer ports can be reached, too.
     pub reaches_peers: bool,
     /// The verifier that judges certificates (the true one, even where any is accepted).
     pub verifier: Arc<dyn ServerCertVerifier>,
     /// Whether any certificate is accepted, because the user asked for it.
-    pub trusts_anyone: bool,
+    pub skips_verification: bool,
     /// Time allowed for one call.
     pub call_timeout: Duration,
     /// etcd user.
@@ -146,31 +146,31 @@ pub struct Asker {
     pub sample: Option<Duration>,
 }
 
-impl Asker {
+impl Prober {
     /// Asks everything of one endpoint at once.
-    pub async fn ask(&self, endpoint: Endpoint) -> Asked {
-        self.ask_telling(endpoint, |_| ()).await
+    pub async fn probe(&self, endpoint: Endpoint) -> EndpointProbes {
+        self.probe_and_notify(endpoint, |_| ()).await
     }
 
     /// The same; `tell` hears once, as soon as etcd itself has answered or will not.
-    pub(crate) async fn ask_telling(
+    pub(crate) async fn probe_and_notify(
         &self,
         endpoint: Endpoint,
-        tell: impl FnOnce(Reached),
-    ) -> Asked {
+        notify: impl FnOnce(FirstResponse),
+    ) -> EndpointProbes {
         if let Some(etcdctl) = &self.etcdctl {
-            let asked = by_etcdctl(etcdctl.ask(&endpoint).await, endpoint);
-            tell(Reached {
-                endpoint: asked.endpoint.clone(),
-                header: asked.header(),
-                list: listed(&asked.member_list),
+            let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint);
+            notify(FirstResponse {
+                endpoint: probes.endpoint.clone(),
+                header: probes.header(),
+                list: listed(&probes.member_list),
                 client: None,
             });
-            return asked;
+            return probes;
         }
         let grpc = async {
             let answers = self.grpc(&endpoint).await;
-            tell(Reached {
+            notify(FirstResponse {
                 endpoint: endpoint.clone(),
                 header: header(
                     &answers.status,
@@ -184,7 +184,7 @@ impl Asker {
             answers
         };
         let (grpc, http) = tokio::join!(grpc, self.http(&endpoint));
-        let mut asked = Asked {
+        let mut probes = EndpointProbes {
             endpoint,
             status: grpc.status,
             linearizable_read: grpc.linearizable_read,
@@ -198,8 +198,8 @@ impl Asker {
             clock_offset_seconds: http.clock_offset_seconds,
             client: grpc.client,
         };
-        self.name_what_answers(&mut asked).await;
-        asked
+        self.identify_server(&mut probes).await;
+        probes
     }
 
     /// Reads `/metrics`, `/health` and `/readyz`.
@@ -236,16 +236,16 @@ impl Asker {
     }
 
     /// HashKV of one that has answered, at `revision`.
-    pub async fn hash(&self, reached: &Reached, revision: i64) -> Probe<HashKv> {
+    pub async fn hash(&self, reached: &FirstResponse, revision: i64) -> Probe<HashKv> {
         match (&self.etcdctl, &reached.client) {
             (Some(etcdctl), _) => etcdctl.hash(&reached.endpoint, revision).await,
-            (None, Some(client)) => self.hash_by(client, revision).await,
+            (None, Some(client)) => self.hash_with_retries(client, revision).await,
             (None, None) => Probe::NotTried,
         }
     }
 
     /// With patience for a member that is a moment behind.
-    async fn hash_by(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
+    async fn hash_with_retries(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
         let began = Instant::now();
         for _ in 0..5 {
             match client.hash_kv(revision).await {
@@ -274,7 +274,8 @@ impl Asker {
         }
         let began = Instant::now();
         let verifier = Arc::clone(&self.verifier);
-        let probe = TlsProbe::of(&self.dialer, verifier, Trust::Anyone, endpoint).await;
+        let probe =
+            TlsProbe::handshake(&self.dialer, verifier, Trust::AnyCertificate, endpoint).await;
         tls_facts(probe.facts, began)
     }
 
@@ -283,13 +284,13 @@ impl Asker {
     async fn pages(&self, endpoint: &Endpoint, offer: oneshot::Sender<HttpConnection>) -> Pages {
         let began = Instant::now();
         let (client_tls, stream) = if endpoint.tls {
-            let trust = if self.trusts_anyone {
-                Trust::Anyone
+            let trust = if self.skips_verification {
+                Trust::AnyCertificate
             } else {
                 Trust::Verified
             };
             let verifier = Arc::clone(&self.verifier);
-            let probe = TlsProbe::of(&self.dialer, verifier, trust, endpoint).await;
+            let probe = TlsProbe::handshake(&self.dialer, verifier, trust, endpoint).await;
             (tls_facts(probe.facts, began), probe.stream)
         } else {
             (plain(), self.dialer.stream(endpoint, false).await)
@@ -328,7 +329,7 @@ impl Asker {
         idle: oneshot::Receiver<HttpConnection>,
     ) -> Result<(HttpPage, Duration), EtcdError> {
         const PATH: &str = "/readyz?verbose";
-        if let Ok(Ok(mut connection)) = tokio::time::timeout(QUICK_PAGES, idle).await {
+        if let Ok(Ok(mut connection)) = tokio::time::timeout(IDLE_CONNECTION_WAIT, idle).await {
             match self.get(&mut connection, PATH).await {
                 // A proxy may close the connection after a response.
                 Err(EtcdError::Broken { .. }) => {}
@@ -459,7 +460,7 @@ impl Asker {
             let client = client.with_timeout(left);
             async move { client.read(false).await }
         };
-        match first_answer(self.call_timeout, PATIENCE, read).await {
+        match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
             Ok((read, took)) => Probe::answered(read, took),
             Err(error) => failed(&error),
         }
@@ -467,8 +468,8 @@ impl Asker {
 
     /// Where gRPC got nowhere, finds out what it is that answers: an etcd v2, something else,
     /// or TLS behind an http:// endpoint.
-    async fn name_what_answers(&self, asked: &mut Asked) {
-        let Some(error) = asked.status.error() else {
+    async fn identify_server(&self, probes: &mut EndpointProbes) {
+        let Some(error) = probes.status.error() else {
             return;
         };
         if !matches!(
@@ -478,13 +479,13 @@ impl Asker {
             return;
         }
         // The server's TLS alert can lose the race against its closing of the connection.
-        if let Some(alert) = asked.http_health.error()
+        if let Some(alert) = probes.http_health.error()
             && alert.kind == ProbeErrorKind::ClientCertificate
         {
-            asked.all_failed(&alert.clone());
+            probes.all_failed(&alert.clone());
             return;
         }
-        let endpoint = asked.endpoint.clone();
+        let endpoint = probes.endpoint.clone();
         let name = endpoint.to_string();
         let said_plain = error.kind == ProbeErrorKind::PlainHttp;
         let found = if said_plain {
@@ -507,7 +508,7 @@ impl Asker {
             }
         };
         if let Some(error) = found {
-            asked.all_failed(&error.probe());
+            probes.all_failed(&error.probe());
         }
     }
 }
@@ -554,23 +555,23 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
 }
 
 /// What etcdctl cannot tell is not asked.
-fn by_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> Asked {
-    fn untold<T>() -> Probe<T> {
+fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
+    fn skipped<T>() -> Probe<T> {
         Probe::Skipped {
             reason: "etcdctl in the pod does not report it".to_owned(),
         }
     }
-    Asked {
+    EndpointProbes {
         endpoint,
         status: told.status,
         linearizable_read: told.linearizable_read,
         serializable_read: told.serializable_read,
         member_list: told.member_list,
         alarms: told.alarms,
-        http_health: untold(),
-        http_readyz: untold(),
-        metrics: untold(),
-        client_tls: untold(),
+        http_health: skipped(),
+        http_readyz: skipped(),
+        metrics: skipped(),
+        client_tls: skipped(),
         clock_offset_seconds: None,
         client: None,
     }

@@ -9,7 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::probe::timed;
 use super::reference_list::ReferenceList;
-use super::{Asked, Asker};
+use super::{EndpointProbes, Prober};
 
 /// The note of an election that was under way: of no account for who answers.
 const ELECTED_MEANWHILE: &str =
@@ -17,7 +17,7 @@ const ELECTED_MEANWHILE: &str =
 
 /// Why to ask once more before anything is concluded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum RecheckReason {
     /// A majority of the voters answers, and nobody confirms a read: an election may be under way, or
     /// the cluster is slow.
     NoLeader,
@@ -27,17 +27,17 @@ pub enum Doubt {
 }
 
 /// What came of asking once more.
-pub struct SecondLook {
+pub struct Recheck {
     /// The answers that replace the first ones; none where nothing has changed.
-    pub answers: Vec<Asked>,
+    pub answers: Vec<EndpointProbes>,
     /// What the report says of it.
     pub note: Option<String>,
 }
 
 /// What of the first answers may have been true for a moment only.
-pub fn due(list: &ReferenceList, asked: &[Asked]) -> Option<Doubt> {
+pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<RecheckReason> {
     let voters: Vec<_> = list.members.iter().filter(|m| !m.is_learner).collect();
-    let own: Vec<&Asked> = asked
+    let own: Vec<&EndpointProbes> = probes
         .iter()
         .filter(|a| {
             a.header().is_some_and(|h| {
@@ -45,8 +45,8 @@ pub fn due(list: &ReferenceList, asked: &[Asked]) -> Option<Doubt> {
             })
         })
         .collect();
-    let without_leader = |asked: &&Asked| {
-        asked.linearizable_read.error().is_some_and(|error| {
+    let without_leader = |probes: &&EndpointProbes| {
+        probes.linearizable_read.error().is_some_and(|error| {
             matches!(
                 error.kind,
                 ProbeErrorKind::NoLeader | ProbeErrorKind::NoAnswer
@@ -58,13 +58,13 @@ pub fn due(list: &ReferenceList, asked: &[Asked]) -> Option<Doubt> {
     let answering: BTreeSet<_> = headers.map(|header| header.member_id).collect();
     let is_majority = answering.len() > voters.len() / 2;
     if !voters.is_empty() && is_majority && own.iter().all(without_leader) {
-        return Some(Doubt::NoLeader);
+        return Some(RecheckReason::NoLeader);
     }
-    contradict(&own).then_some(Doubt::Contradiction)
+    contradict(&own).then_some(RecheckReason::Contradiction)
 }
 
 /// Whether the rules would say that leaders, terms or lists differ.
-fn contradict(own: &[&Asked]) -> bool {
+fn contradict(own: &[&EndpointProbes]) -> bool {
     let statuses = own.iter().filter_map(|a| Some((a, a.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
     // A member without a quorum may be in a term of its own for as long as it is cut off.
@@ -78,11 +78,11 @@ fn contradict(own: &[&Asked]) -> bool {
 
 /// Asks those that answered for everything again. Where none confirmed a read this waits, for one more
 /// call's time at most, until one of them does; else it asks only whom they follow by now.
-pub async fn take(asker: &Asker, asked: &[Asked], doubt: Doubt) -> SecondLook {
-    let answering: Vec<&Asked> = asked.iter().filter(|a| a.header().is_some()).collect();
-    let waited = asker.call_timeout;
-    if doubt == Doubt::NoLeader && !leader_found(asker, &answering).await {
-        return SecondLook {
+pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
+    let answering: Vec<&EndpointProbes> = probes.iter().filter(|a| a.header().is_some()).collect();
+    let waited = prober.call_timeout;
+    if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
+        return Recheck {
             answers: with_new_status(&answering).await,
             note: Some(format!(
                 "a majority responds, but no linearizable read succeeded in {} s of retries",
@@ -90,31 +90,31 @@ pub async fn take(asker: &Asker, asked: &[Asked], doubt: Doubt) -> SecondLook {
             )),
         };
     }
-    let asker = Asker {
+    let prober = Prober {
         sample: None,
-        ..asker.clone()
+        ..prober.clone()
     };
     let again: FuturesUnordered<_> = answering
         .iter()
-        .map(|asked| asker.ask(asked.endpoint.clone()))
+        .map(|probes| prober.probe(probes.endpoint.clone()))
         .collect();
-    SecondLook {
+    Recheck {
         answers: again.collect().await,
-        note: (doubt == Doubt::NoLeader).then(|| ELECTED_MEANWHILE.to_owned()),
+        note: (reason == RecheckReason::NoLeader).then(|| ELECTED_MEANWHILE.to_owned()),
     }
 }
 
 /// The same answers with a status of now. A slow cluster still follows one leader in the term of before,
 /// which the headers of its first answers have; one without a quorum has lost it meanwhile.
-async fn with_new_status(answering: &[&Asked]) -> Vec<Asked> {
+async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
     let again: FuturesUnordered<_> = answering
         .iter()
-        .map(|asked| async move {
-            let mut asked = Asked::clone(asked);
-            if let Some(client) = asked.client.clone() {
-                asked.status = timed(client.status()).await;
+        .map(|probes| async move {
+            let mut probes = EndpointProbes::clone(probes);
+            if let Some(client) = probes.client.clone() {
+                probes.status = timed(client.status()).await;
             }
-            asked
+            probes
         })
         .collect();
     again.collect().await
@@ -122,14 +122,14 @@ async fn with_new_status(answering: &[&Asked]) -> Vec<Asked> {
 
 /// Whether one of them confirms a read. Where etcdctl in the pods is asked there is no connection to
 /// wait on: then simply all is asked again.
-async fn leader_found(asker: &Asker, answering: &[&Asked]) -> bool {
+async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
     let clients: Vec<_> = answering.iter().filter_map(|a| a.client.as_ref()).collect();
     if clients.is_empty() {
         return true;
     }
     let reads: FuturesUnordered<_> = clients
         .into_iter()
-        .map(|client| asker.linearizable_read(client))
+        .map(|client| prober.linearizable_read(client))
         .collect();
     let mut confirmed = std::pin::pin!(reads.filter(|read| {
         let answered = read.value().is_some();
@@ -163,16 +163,16 @@ mod tests {
         }
     }
 
-    fn answer(member: u64, read: Probe<ReadProbe>) -> Asked {
+    fn answer(member: u64, read: Probe<ReadProbe>) -> EndpointProbes {
         let header = ResponseHeader {
             cluster_id: ClusterId(1),
             member_id: MemberId(member),
             ..ResponseHeader::default()
         };
-        Asked {
+        EndpointProbes {
             serializable_read: Probe::answered(ReadProbe { header }, Duration::ZERO),
             linearizable_read: read,
-            ..Asked::not_asked(Endpoint {
+            ..EndpointProbes::not_probed(Endpoint {
                 tls: true,
                 host: format!("10.0.0.{member}"),
                 port: 2379,
@@ -187,30 +187,33 @@ mod tests {
     #[test]
     fn a_majority_without_a_leader_is_asked_once_more() {
         let two = [answer(1, no_leader()), answer(3, no_leader())];
-        assert_eq!(due(&list(), &two), Some(Doubt::NoLeader));
+        assert_eq!(reason_for(&list(), &two), Some(RecheckReason::NoLeader));
     }
 
     #[test]
-    fn a_minority_is_not() {
+    fn a_minority_is_not_rechecked() {
         let twice = [answer(1, no_leader()), answer(1, no_leader())];
-        assert_eq!(due(&list(), &twice), None);
+        assert_eq!(reason_for(&list(), &twice), None);
         // Another cluster's member makes no majority.
         let stranger = answer(9, no_leader());
-        assert_eq!(due(&list(), &[answer(1, no_leader()), stranger]), None);
+        assert_eq!(
+            reason_for(&list(), &[answer(1, no_leader()), stranger]),
+            None
+        );
     }
 
     #[test]
-    fn one_that_confirms_a_read_settles_it() {
+    fn one_successful_read_avoids_a_recheck() {
         let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
         let mixed = [answer(1, no_leader()), answer(2, read)];
-        assert_eq!(due(&list(), &mixed), None);
+        assert_eq!(reason_for(&list(), &mixed), None);
     }
 
     /// An answer of a member with a quorum, its status and its list.
-    fn telling(member: u64, leader: u64, term: u64, listed: u64) -> Asked {
+    fn telling(member: u64, leader: u64, term: u64, listed: u64) -> EndpointProbes {
         let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
-        let mut asked = answer(member, read);
-        let header = asked.serializable_read.value().unwrap().header;
+        let mut probes = answer(member, read);
+        let header = probes.serializable_read.value().unwrap().header;
         let status = Status {
             header,
             leader: MemberId(leader),
@@ -221,9 +224,9 @@ mod tests {
             id: MemberId(listed),
             ..ListedMember::default()
         };
-        asked.status = Probe::answered(status, Duration::ZERO);
-        asked.member_list = Probe::answered((header, vec![entry]), Duration::ZERO);
-        asked
+        probes.status = Probe::answered(status, Duration::ZERO);
+        probes.member_list = Probe::answered((header, vec![entry]), Duration::ZERO);
+        probes
     }
 
     #[test]
@@ -231,18 +234,18 @@ mod tests {
         let first = telling(1, 1, 7, 1);
         for (second, want) in [
             (telling(2, 1, 7, 1), None),
-            (telling(2, 2, 7, 1), Some(Doubt::Contradiction)),
-            (telling(2, 1, 8, 1), Some(Doubt::Contradiction)),
-            (telling(2, 1, 7, 2), Some(Doubt::Contradiction)),
+            (telling(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
+            (telling(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
+            (telling(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
             // It has no leader: that is another finding.
             (telling(2, 0, 7, 1), None),
         ] {
-            assert_eq!(due(&list(), &[first.clone(), second]), want);
+            assert_eq!(reason_for(&list(), &[first.clone(), second]), want);
         }
-        let cut_off = Asked {
+        let cut_off = EndpointProbes {
             linearizable_read: no_leader(),
             ..telling(2, 0, 9, 1)
         };
-        assert_eq!(due(&list(), &[first, cut_off]), None);
+        assert_eq!(reason_for(&list(), &[first, cut_off]), None);
     }
 }

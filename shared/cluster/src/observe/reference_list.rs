@@ -6,9 +6,9 @@ use diagnosis::model::{AccessReport, ClusterId, ListSource, ListedMember, Proces
 use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
 
-use super::Asked;
+use super::EndpointProbes;
 use super::owners::logged_identity;
-use crate::access::Earlier;
+use crate::access::ExpectedCluster;
 
 /// The member list that all else is compared with.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,28 +29,28 @@ pub struct ReferenceList {
 /// others the one that an earlier run saw comes first, then one with a quorum, then the one with the
 /// most answering members, the longer list, the higher raft term.
 pub fn choose(
-    asked: &[Asked],
+    probes: &[EndpointProbes],
     processes: &[ProcessObservation],
     cached: &[ListedMember],
 ) -> ReferenceList {
-    let mut clusters: BTreeMap<ClusterId, Vec<&Asked>> = BTreeMap::new();
-    for answer in asked {
+    let mut clusters: BTreeMap<ClusterId, Vec<&EndpointProbes>> = BTreeMap::new();
+    for answer in probes {
         if let Some((header, _)) = answer.member_list.value() {
             clusters.entry(header.cluster_id).or_default().push(answer);
         }
     }
-    let outcasts: Vec<ClusterId> = clusters
+    let ineligible: Vec<ClusterId> = clusters
         .iter()
         .filter(|(cluster, own)| {
             let mut others = clusters.iter().filter(|(other, _)| other != cluster);
             others.any(|(_, others)| {
                 is_superseded(own, others)
-                    || (is_outcast(own, others) && !is_superseded(others, own))
+                    || (is_lone_former_member(own, others) && !is_superseded(others, own))
             })
         })
         .map(|(cluster, _)| *cluster)
         .collect();
-    clusters.retain(|cluster, _| !outcasts.contains(cluster));
+    clusters.retain(|cluster, _| !ineligible.contains(cluster));
     let best = clusters.into_iter().max_by_key(|(_, answers)| {
         let known = |list: &[ListedMember]| {
             let is_known = |member: &&ListedMember| cached.iter().any(|old| old.id == member.id);
@@ -58,7 +58,7 @@ pub fn choose(
         };
         (
             lists(answers).map(known).max(),
-            answers.iter().any(|answer| confirms(answer)),
+            answers.iter().any(|answer| has_quorum(answer)),
             answers.len(),
             lists(answers).map(<[_]>::len).max(),
             answers.iter().filter_map(|a| term(a)).max(),
@@ -78,8 +78,8 @@ pub fn choose(
 }
 
 /// Whether `old` are members that came back after their cluster was recovered as `new`.
-fn is_superseded(old: &[&Asked], new: &[&Asked]) -> bool {
-    let revision = |answers: &[&Asked]| {
+fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
+    let revision = |answers: &[&EndpointProbes]| {
         answers
             .iter()
             .filter_map(|answer| Some(answer.header()?.revision))
@@ -101,7 +101,7 @@ fn is_superseded(old: &[&Asked], new: &[&Asked]) -> bool {
 }
 
 /// Whether these make a cluster of one member whose peer URL is in the longer list of those.
-fn is_outcast(own: &[&Asked], others: &[&Asked]) -> bool {
+fn is_lone_former_member(own: &[&EndpointProbes], others: &[&EndpointProbes]) -> bool {
     lists(own).all(|list| match list {
         [alone] => lists(others).any(|others| {
             let mut urls = others.iter().flat_map(|member| &member.peer_urls);
@@ -113,30 +113,30 @@ fn is_outcast(own: &[&Asked], others: &[&Asked]) -> bool {
 
 /// Whether `alone` left the cluster of `other` but kept its id. Had it removed `other` in the regular way,
 /// it would be ahead, and `other` would have no quorum.
-fn has_split_from(alone: &Asked, other: &Asked) -> bool {
-    let revision = |asked: &Asked| asked.header().map(|header| header.revision);
+fn has_split_from(alone: &EndpointProbes, other: &EndpointProbes) -> bool {
+    let revision = |probes: &EndpointProbes| probes.header().map(|header| header.revision);
     let statuses = alone.status.value().zip(other.status.value());
     let is_behind = revision(alone) < revision(other)
         || statuses.is_some_and(|(a, b)| a.raft_index < b.raft_index);
-    is_outcast(&[alone], &[other]) && (is_behind || confirms(other))
+    is_lone_former_member(&[alone], &[other]) && (is_behind || has_quorum(other))
 }
 
-fn lists<'a>(answers: &[&'a Asked]) -> impl Iterator<Item = &'a [ListedMember]> {
+fn lists<'a>(answers: &[&'a EndpointProbes]) -> impl Iterator<Item = &'a [ListedMember]> {
     let lists = answers.iter().filter_map(|a| a.member_list.value());
     lists.map(|(_, list)| list.as_slice())
 }
 
-fn confirms(answer: &Asked) -> bool {
+fn has_quorum(answer: &EndpointProbes) -> bool {
     answer.linearizable_read.value().is_some()
 }
 
 /// The list of the most advanced member, of those with a quorum where there are any: one that was
 /// removed while it was cut off has an old list.
-fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceList> {
+fn of_cluster(cluster: ClusterId, mut answers: Vec<&EndpointProbes>) -> Option<ReferenceList> {
     let all = answers.clone();
     answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
-    let is_confirmed = answers.iter().any(|answer| confirms(answer));
-    answers.retain(|answer| !is_confirmed || confirms(answer));
+    let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
+    answers.retain(|answer| !is_confirmed || has_quorum(answer));
     let newest = answers.into_iter().max_by_key(|a| {
         let applied = a
             .status
@@ -163,17 +163,17 @@ fn of_cluster(cluster: ClusterId, mut answers: Vec<&Asked>) -> Option<ReferenceL
 ///
 /// Where the first member of a cluster was bootstrapped alone, as kubeadm does, it gets its old ids again:
 /// then its data tell, which are older than those seen before.
-pub(crate) fn estrangement(
+pub(crate) fn replaced_cluster_note(
     list: &ReferenceList,
-    asked: &[Asked],
-    earlier: &Earlier,
+    probes: &[EndpointProbes],
+    earlier: &ExpectedCluster,
 ) -> Option<String> {
     let cached = &earlier.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
     let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
     let is_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
     let is_there = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
-    let headers = asked.iter().filter_map(Asked::header);
+    let headers = probes.iter().filter_map(EndpointProbes::header);
     let own = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
     let revision = own.map(|header| header.revision).max();
     if revision.is_some_and(|revision| supersedes(revision, earlier.revision)) {
@@ -198,8 +198,8 @@ pub(crate) fn estrangement(
     ))
 }
 
-fn term(asked: &Asked) -> Option<u64> {
-    asked.header().map(|header| header.raft_term)
+fn term(probes: &EndpointProbes) -> Option<u64> {
+    probes.header().map(|header| header.raft_term)
 }
 
 fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
@@ -264,7 +264,7 @@ mod tests {
         }
     }
 
-    fn asked(id: u64, list: &[u64], confirmed: bool) -> Asked {
+    fn probes(id: u64, list: &[u64], confirmed: bool) -> EndpointProbes {
         let header = ResponseHeader {
             cluster_id: ClusterId(7),
             member_id: MemberId(id),
@@ -272,7 +272,7 @@ mod tests {
         };
         let answered = Duration::ZERO;
         let list: Vec<ListedMember> = list.iter().map(|id| entry(*id)).collect();
-        Asked {
+        EndpointProbes {
             endpoint: Endpoint::parse(&format!("https://{id}:2379"), true).unwrap(),
             status: Probe::NotTried,
             linearizable_read: if confirmed {
@@ -293,11 +293,11 @@ mod tests {
     }
 
     #[test]
-    fn what_a_quorum_confirms_wins_over_the_longer_list_of_one_that_was_removed_while_cut_off() {
+    fn a_confirmed_list_is_preferred_to_that_of_a_removed_member() {
         let answers = [
-            asked(1, &[1, 3], true),
-            asked(2, &[1, 2, 3], false),
-            asked(3, &[1, 3], true),
+            probes(1, &[1, 3], true),
+            probes(2, &[1, 2, 3], false),
+            probes(3, &[1, 3], true),
         ];
         let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
         let list = choose(&answers, &[], &known);
@@ -339,20 +339,20 @@ mod tests {
     }
 
     /// Cluster 8, made by a new start at the address of member 2.
-    fn stranger() -> Asked {
-        let mut asked = asked(2, &[2], true);
-        if let Probe::Answered { value, .. } = &mut asked.member_list {
+    fn stranger() -> EndpointProbes {
+        let mut probes = probes(2, &[2], true);
+        if let Probe::Answered { value, .. } = &mut probes.member_list {
             value.0.cluster_id = ClusterId(8);
             value.0.member_id = MemberId(82);
             value.1[0].id = MemberId(82);
         }
-        asked
+        probes
     }
 
     #[test]
     fn a_cluster_of_one_never_stands_for_the_one_that_lists_its_address() {
-        let with_quorum = [asked(1, &[1, 2, 3], true), asked(3, &[1, 2, 3], true)];
-        let without = [asked(1, &[1, 2, 3], false)];
+        let with_quorum = [probes(1, &[1, 2, 3], true), probes(3, &[1, 2, 3], true)];
+        let without = [probes(1, &[1, 2, 3], false)];
         for others in [&with_quorum[..], &without[..]] {
             for at in 0..=others.len() {
                 let mut answers = others.to_vec();
@@ -374,22 +374,22 @@ mod tests {
     }
 
     #[test]
-    fn a_smaller_cluster_than_was_known_at_its_address_is_told() {
+    fn a_smaller_cluster_at_a_cached_address_is_reported() {
         let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
-        let told = |answer: Asked, members: &[ListedMember], revision: i64| {
-            let earlier = Earlier {
+        let told = |answer: EndpointProbes, members: &[ListedMember], revision: i64| {
+            let earlier = ExpectedCluster {
                 members: members.to_vec(),
                 revision,
-                ..Earlier::default()
+                ..ExpectedCluster::default()
             };
-            let asked = [answer];
-            estrangement(&choose(&asked, &[], members), &asked, &earlier)
+            let probes = [answer];
+            replaced_cluster_note(&choose(&probes, &[], members), &probes, &earlier)
         };
         let note = told(stranger(), &known, 0).unwrap();
         assert!(note.contains("3 members (m1, m2, m3)"), "{note}");
         assert_eq!(told(stranger(), &[], 0), None);
         // Made smaller on purpose its data go on; started anew under its old ids they begin again.
-        let smaller = || asked(1, &[1, 2], true);
+        let smaller = || probes(1, &[1, 2], true);
         let revision = smaller().header().unwrap().revision;
         assert_eq!(told(smaller(), &known, revision), None);
         assert!(told(smaller(), &known, revision + 1).is_some());

@@ -8,13 +8,13 @@ use etcetera::BaseStrategy as _;
 use jiff::SignedDuration;
 
 /// Too close together a rate is noise; too far apart it says nothing of now.
-const YOUNGEST: SignedDuration = SignedDuration::from_secs(5);
-const OLDEST: SignedDuration = SignedDuration::from_hours(1);
+const MIN_AGE: SignedDuration = SignedDuration::from_secs(5);
+const MAX_AGE: SignedDuration = SignedDuration::from_hours(1);
 
 /// The metrics that the last run saw, to take rates against. Numbers only, no secret.
 #[derive(Clone, Debug)]
 pub struct SampleCache {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl SampleCache {
@@ -25,27 +25,27 @@ impl SampleCache {
     }
 
     /// In another folder.
-    pub fn at(folder: &Path) -> Self {
+    pub fn at(directory: &Path) -> Self {
         Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
         }
     }
 
     /// The earlier sample of the same process, if it is of a useful age; then keeps `now` for the
     /// next run. A cache that cannot be read or written is as good as none.
     pub(crate) fn exchange(&self, member: MemberId, now: &MetricSample) -> Option<MetricSample> {
-        let file = self.folder.join(format!("{member}.json"));
+        let file = self.directory.join(format!("{member}.json"));
         let before: Option<MetricSample> = fs::read_to_string(&file)
             .ok()
             .and_then(|text| serde_json::from_str(&text).ok());
         let useful = before.filter(|before| comparable(before, now));
-        if fs::create_dir_all(&self.folder).is_ok()
+        if fs::create_dir_all(&self.directory).is_ok()
             && let Ok(text) = serde_json::to_string(now)
         {
-            let beside = self
-                .folder
+            let temporary = self
+                .directory
                 .join(format!(".{member}.{}", std::process::id()));
-            let _ = fs::write(&beside, text).and_then(|()| fs::rename(&beside, &file));
+            let _ = fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, &file));
         }
         useful
     }
@@ -58,7 +58,7 @@ fn comparable(before: &MetricSample, now: &MetricSample) -> bool {
     };
     let age = at.duration_since(then);
     (before.process_start_seconds - now.process_start_seconds).abs() < 0.5
-        && (YOUNGEST..=OLDEST).contains(&age)
+        && (MIN_AGE..=MAX_AGE).contains(&age)
 }
 
 #[cfg(test)]
@@ -66,9 +66,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_sample_of_the_same_life_and_a_useful_age_is_used() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = SampleCache::at(folder.path());
+    fn only_a_sample_of_the_same_process_and_a_useful_age_is_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = SampleCache::at(directory.path());
         let at = |second: i64, start: f64| MetricSample {
             taken_at: jiff::Timestamp::from_second(second).ok(),
             process_start_seconds: start,

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 /// Room that stays free where the copy is kept.
 const SPARE_BYTES: u64 = 64 * 1024 * 1024;
 /// Parts of the stream that wait to be written.
-const WAITING_PARTS: usize = 16;
+const QUEUED_CHUNKS: usize = 16;
 
 /// Why a database was not copied.
 #[derive(Debug, Error)]
@@ -30,7 +30,7 @@ pub(super) enum CopyError {
     },
     /// There is no room for the copy.
     #[error("the temporary directory does not have enough space for a copy of {} MiB", bytes.div_ceil(1 << 20))]
-    NoRoom {
+    NoSpace {
         /// Its size.
         bytes: u64,
     },
@@ -53,14 +53,14 @@ pub(super) async fn copy_file(
     }
     let free = free_bytes(&std::env::temp_dir())?;
     if free.is_some_and(|free| free < bytes.saturating_add(SPARE_BYTES)) {
-        return Err(CopyError::NoRoom { bytes });
+        return Err(CopyError::NoSpace { bytes });
     }
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
-    let (parts, waiting) = mpsc::channel(WAITING_PARTS);
+    let (parts, waiting) = mpsc::channel(QUEUED_CHUNKS);
     let (done, copied) = oneshot::channel();
     // Unpacking and writing wait for a disk, which must not hold up the other members.
     std::thread::Builder::new().spawn(move || {
-        let parts = Parts {
+        let parts = ChunkReader {
             waiting,
             part: Bytes::new(),
         };
@@ -79,13 +79,13 @@ pub(super) async fn copy_file(
 }
 
 /// The first file of a tar.
-fn unpack(parts: Parts, limit_bytes: u64) -> io::Result<File> {
+fn unpack(parts: ChunkReader, limit_bytes: u64) -> io::Result<File> {
     let mut archive = tar::Archive::new(parts);
     for entry in archive.entries()? {
         let entry = entry?;
         if entry.header().entry_type().is_file() {
             let bytes = entry.size();
-            let mut file = nameless_file()?;
+            let mut file = unlinked_file()?;
             let written = io::copy(&mut entry.take(limit_bytes), &mut file)?;
             return if written == bytes {
                 Ok(file)
@@ -97,7 +97,7 @@ fn unpack(parts: Parts, limit_bytes: u64) -> io::Result<File> {
     Err(io::Error::other("the engine sent no file"))
 }
 
-fn nameless_file() -> io::Result<File> {
+fn unlinked_file() -> io::Result<File> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let name = format!("kubectl-etcd-health-{}-{number}.db", std::process::id());
@@ -112,12 +112,12 @@ fn nameless_file() -> io::Result<File> {
 }
 
 /// A stream's parts, read on another thread.
-struct Parts {
+struct ChunkReader {
     waiting: mpsc::Receiver<Bytes>,
     part: Bytes,
 }
 
-impl Read for Parts {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
             match self.waiting.blocking_recv() {

@@ -9,14 +9,14 @@ const MAX_RESOURCES: usize = 4;
 const MAX_NAMES: usize = 3;
 
 /// What a whole data dir shows, in sentences for evidence.
-pub(super) fn of_files(report: &FilesReport) -> Vec<String> {
-    let mut found = report.database.as_ref().map(of_database);
+pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
+    let mut found = report.database.as_ref().map(describe_database);
     let wal = report.wal.iter().flat_map(|wal| &wal.faults);
     let snapshots = report
         .raft_snapshots
         .iter()
         .filter_map(|s| s.fault.as_ref());
-    let faults = of_file_faults(wal.chain(snapshots).chain(&report.faults));
+    let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
     if report.verdict == Verdict::Unknown {
         // The member came back to life meanwhile: pages of two moments say nothing.
         return Vec::new();
@@ -28,7 +28,7 @@ pub(super) fn of_files(report: &FilesReport) -> Vec<String> {
 }
 
 /// The same for a database alone.
-pub(super) fn of_database(report: &DbReport) -> Vec<String> {
+pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
     if is_sound(report) {
         return vec![
             "every page of the database is sound now; check the node's memory and disk, and \
@@ -40,13 +40,13 @@ pub(super) fn of_database(report: &DbReport) -> Vec<String> {
         .faults
         .iter()
         .filter(|fault| fault.severity == Severity::Damage);
-    let mut found: Vec<String> = damages.take(MAX_FAULTS).map(of_fault).collect();
-    found.extend(report.lost.as_ref().and_then(of_lost));
+    let mut found: Vec<String> = damages.take(MAX_FAULTS).map(describe_fault).collect();
+    found.extend(report.lost.as_ref().and_then(describe_loss));
     found.iter().map(|text| printable(text)).collect()
 }
 
 /// The damage in the WAL or the raft snapshots.
-pub(super) fn of_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
+pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
     faults
         .filter(|fault| fault.severity == Severity::Damage)
         .take(MAX_FAULTS)
@@ -68,7 +68,7 @@ pub(super) fn is_sound(report: &DbReport) -> bool {
     matches!(report.verdict, Verdict::Sound | Verdict::Warning)
 }
 
-fn of_fault(fault: &Fault) -> String {
+fn describe_fault(fault: &Fault) -> String {
     if !fault.has_offset() {
         return fault.words.clone();
     }
@@ -84,7 +84,7 @@ fn of_fault(fault: &Fault) -> String {
     )
 }
 
-fn of_lost(lost: &LostData) -> Option<String> {
+fn describe_loss(lost: &LostData) -> Option<String> {
     let resources = lost.resources.iter().take(MAX_RESOURCES).map(|resource| {
         let names = resource.examples.iter().take(MAX_NAMES);
         let names: Vec<String> = names

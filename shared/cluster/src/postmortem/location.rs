@@ -11,18 +11,18 @@ use machine::Machine;
 use serde_json::Value;
 
 use super::candidate::Candidate;
-use super::mounts::{mounts, on_node};
+use super::mounts::{host_path, mounts};
 use crate::access::DiscoveredNodes;
 
 /// A WAL segment names its member within this many bytes.
 const WAL_HEAD_BYTES: u64 = 4096;
 /// Where an engine of this machine keeps what it knows of a container.
-const KEPT: &str = "/var/lib/docker/containers";
+const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
 /// Where a member's files can be read.
-pub(super) enum Place {
+pub(super) enum DataLocation {
     /// On this machine.
-    Here {
+    Local {
         /// The data dir.
         data_dir: PathBuf,
         /// `--wal-dir`, where etcd was given one.
@@ -51,7 +51,7 @@ pub(super) async fn find(
     nodes: &DiscoveredNodes,
     docker_context: Option<&str>,
     deadline: Duration,
-) -> Option<Place> {
+) -> Option<DataLocation> {
     let process = &candidate.process;
     let data_dir = absolute(process, "data-dir")?;
     let wal_dir = absolute(process, "wal-dir");
@@ -60,8 +60,8 @@ pub(super) async fn find(
         if process.kind == ProcessKind::DockerContainer {
             let container = container_on(&machine, process.id.as_ref()?).await?;
             let mounts = mounts(&container);
-            data_dir = on_node(&mounts, &data_dir)?;
-            wal_dir = wal_dir.and_then(|wal_dir| on_node(&mounts, &wal_dir));
+            data_dir = host_path(&mounts, &data_dir)?;
+            wal_dir = wal_dir.and_then(|wal_dir| host_path(&mounts, &wal_dir));
         }
         // A process in a kind node has its own files at these paths, and the machine's may be another member's.
         let wal = wal_dir
@@ -74,11 +74,11 @@ pub(super) async fn find(
             return None;
         }
         return Some(match machine.is_local() {
-            true => Place::Here {
+            true => DataLocation::Local {
                 data_dir: data_dir.into(),
                 wal_dir: wal_dir.map(PathBuf::from),
             },
-            false => Place::Remote {
+            false => DataLocation::Remote {
                 machine,
                 wal,
                 data_dir,
@@ -92,13 +92,13 @@ pub(super) async fn find(
     let engine = engine(process, docker_context, deadline)?;
     if engine.host().starts_with("unix://") {
         let container = engine.inspect_container(&id).await.ok()?;
-        let place = mounted(&container, &data_dir, wal_dir.as_deref());
+        let location = mounted(&container, &data_dir, wal_dir.as_deref());
         // A socket may lead to another machine, where the same path is another member's.
-        if let Some(place) = place.filter(|place| place.is_of(candidate)) {
-            return Some(place);
+        if let Some(location) = location.filter(|location| location.is_of(candidate)) {
+            return Some(location);
         }
     }
-    Some(Place::Container {
+    Some(DataLocation::Container {
         engine,
         id,
         data_dir,
@@ -121,7 +121,7 @@ async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
         return Some(container);
     }
     let stored = machine
-        .read_text(&format!("{KEPT}/{id}/config.v2.json"))
+        .read_text(&format!("{DOCKER_CONTAINERS}/{id}/config.v2.json"))
         .await;
     serde_json::from_str(&stored.ok()?).ok()
 }
@@ -136,20 +136,20 @@ async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
     Some(wal_identity_of(&head.ok()?).ok()?.member_id)
 }
 
-fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<Place> {
+fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<DataLocation> {
     let mounts = mounts(container);
-    Some(Place::Here {
-        data_dir: on_node(&mounts, data_dir)?.into(),
+    Some(DataLocation::Local {
+        data_dir: host_path(&mounts, data_dir)?.into(),
         wal_dir: wal_dir
-            .and_then(|wal_dir| on_node(&mounts, wal_dir))
+            .and_then(|wal_dir| host_path(&mounts, wal_dir))
             .map(PathBuf::from),
     })
 }
 
-impl Place {
+impl DataLocation {
     /// Whether the log that lies there is this member's own.
     fn is_of(&self, candidate: &Candidate) -> bool {
-        let Self::Here { .. } = self else {
+        let Self::Local { .. } = self else {
             return true;
         };
         let own = candidate.member.map(|member| member.0);
@@ -158,7 +158,7 @@ impl Place {
 
     /// The id of the member whose log lies there, as far as it can be read.
     fn member(&self) -> Option<u64> {
-        let Self::Here { data_dir, wal_dir } = self else {
+        let Self::Local { data_dir, wal_dir } = self else {
             return None;
         };
         let in_data_dir = data_dir.join("member/wal");

@@ -8,12 +8,12 @@ use serde_json::Value;
 /// the engine keeps (moby container/container.go).
 pub(super) fn mounts(container: &Value) -> Vec<&Value> {
     let answered = container["Mounts"].as_array().into_iter().flatten();
-    let kept = container["MountPoints"].as_object().into_iter().flatten();
-    answered.chain(kept.map(|(_, mount)| mount)).collect()
+    let stored = container["MountPoints"].as_object().into_iter().flatten();
+    answered.chain(stored.map(|(_, mount)| mount)).collect()
 }
 
 /// Where `path` of the container lies on its node; `None` in the container's own layer.
-pub(super) fn on_node(mounts: &[&Value], path: &str) -> Option<String> {
+pub(super) fn host_path(mounts: &[&Value], path: &str) -> Option<String> {
     let covering = mounts.iter().filter_map(|mount| {
         let rest = Path::new(path)
             .strip_prefix(mount["Destination"].as_str()?)
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn the_nearest_mount_tells_where_a_path_lies() {
-        let kept = json!({ "MountPoints": {
+        let stored = json!({ "MountPoints": {
             "/var/lib/rancher/etcd": { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd" },
             "/var/lib/rancher": { "Source": "/other", "Destination": "/var/lib/rancher/" },
         }});
@@ -45,10 +45,10 @@ mod tests {
             { "Source": "/other", "Destination": "/var/lib/rancher" },
             { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd/" },
         ]});
-        for container in [kept, answered] {
-            let found = on_node(&mounts(&container), "/var/lib/rancher/etcd/");
+        for container in [stored, answered] {
+            let found = host_path(&mounts(&container), "/var/lib/rancher/etcd/");
             assert_eq!(found, Some("/var/lib/etcd".to_owned()));
-            assert_eq!(on_node(&mounts(&container), "/data"), None);
+            assert_eq!(host_path(&mounts(&container), "/data"), None);
         }
     }
 }

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::candidate::{Candidate, candidates};
 use super::copy::{CopyError, copy_file};
-use super::evidence::{is_sound, of_database, of_file_faults, of_files};
-use super::location::{Place, find};
+use super::evidence::{describe_database, describe_file_faults, describe_files, is_sound};
+use super::location::{DataLocation, find};
 use crate::access::DiscoveredNodes;
 
 /// How long the files of this machine are read: some gigabytes from a good disk.
@@ -43,30 +43,30 @@ pub struct PostmortemOptions {
 /// to the findings. Never fails: what cannot be read adds nothing, or why.
 pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptions) {
     let candidates = candidates(assessment);
-    let looks = join_all(candidates.iter().map(|one| look(one, options))).await;
-    for (candidate, evidence) in candidates.iter().zip(looks) {
+    let results = join_all(candidates.iter().map(|one| examine(one, options))).await;
+    for (candidate, evidence) in candidates.iter().zip(results) {
         if let Some(finding) = assessment.findings.get_mut(candidate.finding) {
             finding.evidence.extend(evidence);
         }
     }
 }
 
-async fn look(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
+async fn examine(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
-    let place = timeout(
+    let location = timeout(
         READ_DEADLINE,
         find(candidate, &options.nodes, context, COPY_DEADLINE),
     )
     .await;
-    let (source, texts) = match place {
-        Ok(Some(Place::Here { data_dir, wal_dir })) => {
+    let (source, texts) = match location {
+        Ok(Some(DataLocation::Local { data_dir, wal_dir })) => {
             let mut source = format!("kubectl etcd-health db {}", data_dir.display());
             if let Some(wal_dir) = &wal_dir {
                 source.push_str(&format!(" --wal-dir {}", wal_dir.display()));
             }
-            (source, read_here(data_dir, wal_dir).await)
+            (source, read_local(data_dir, wal_dir).await)
         }
-        Ok(Some(Place::Container {
+        Ok(Some(DataLocation::Container {
             engine,
             id,
             data_dir,
@@ -84,7 +84,7 @@ async fn look(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidenc
             };
             (source, texts)
         }
-        Ok(Some(Place::Remote {
+        Ok(Some(DataLocation::Remote {
             machine,
             wal,
             data_dir,
@@ -103,7 +103,7 @@ async fn look(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidenc
     evidence.collect()
 }
 
-async fn read_here(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
+async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
     let work = move || {
         let options = InspectOptions {
             check: CheckOptions::for_this_machine(),
@@ -111,9 +111,9 @@ async fn read_here(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
         };
         // Another user's files, or none at all: the log has said enough.
         inspect(&data_dir, &options, &|_| ())
-            .map_or_else(|_| Vec::new(), |report| of_files(&report))
+            .map_or_else(|_| Vec::new(), |report| describe_files(&report))
     };
-    within(READ_DEADLINE, work).await
+    on_thread(READ_DEADLINE, work).await
 }
 
 /// Checks the files in memory, because they hold the cluster's Secrets and their private keys.
@@ -133,7 +133,7 @@ pub(super) async fn read_remote(
             &|_| (),
         );
         if !is_sound(&report) {
-            return Ok(of_database(&report));
+            return Ok(describe_database(&report));
         }
         let mut segments = BTreeMap::new();
         let names = machine.list(wal).await.unwrap_or_default();
@@ -151,11 +151,11 @@ pub(super) async fn read_remote(
         let log = WalReport::of_segments(&segments);
         let open = |name: &str| Ok(segments.get(name).map(Vec::as_slice).unwrap_or_default());
         compare_with_log(&database.as_slice(), &mut report, &log, open, &|_| ());
-        let faults = of_file_faults(log.faults.iter());
+        let faults = describe_file_faults(log.faults.iter());
         Ok(if segments.is_empty() || faults.is_empty() {
-            of_database(&report)
+            describe_database(&report)
         } else if !is_sound(&report) {
-            [of_database(&report), faults].concat()
+            [describe_database(&report), faults].concat()
         } else {
             faults
         })
@@ -181,19 +181,19 @@ async fn fetch(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>,
 
 async fn read_copy(file: File) -> Vec<String> {
     let work = move || match FileSource::new(file) {
-        Ok(file) => of_database(&check_source(
+        Ok(file) => describe_database(&check_source(
             &file,
             CheckOptions::for_this_machine(),
             &|_| (),
         )),
         Err(error) => vec![format!("the copy of the database cannot be read: {error}")],
     };
-    within(COPY_DEADLINE, work).await
+    on_thread(COPY_DEADLINE, work).await
 }
 
 /// Works on a thread of its own, which nobody waits for when the time is over: the end of the
 /// program ends it.
-async fn within(
+async fn on_thread(
     deadline: Duration,
     work: impl FnOnce() -> Vec<String> + Send + 'static,
 ) -> Vec<String> {

@@ -118,7 +118,7 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
 }
 
 #[test]
-fn the_broken_page_of_a_dead_member_stands_beside_its_last_words() {
+fn the_damaged_page_is_reported_with_the_panic() {
     // The leaf of the bucket `key`: the one with the most elements.
     let mut page = 0;
     let dir = data_dir(|bytes| {
@@ -136,7 +136,7 @@ fn the_broken_page_of_a_dead_member_stands_beside_its_last_words() {
 }
 
 #[test]
-fn sound_files_are_said_to_be_so() {
+fn sound_files_are_reported_as_sound() {
     let dir = data_dir(|_| ());
     let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
     assert!(
@@ -146,7 +146,7 @@ fn sound_files_are_said_to_be_so() {
 }
 
 #[test]
-fn files_that_nobody_blames_are_left_alone() {
+fn files_are_read_only_after_a_crash_that_concerns_them() {
     let dir = data_dir(|bytes| bytes.truncate(5000));
     let log = LOG.replace("panic: freepages", "etcdmain: something");
     let log = log.replace("multiple references", "else");

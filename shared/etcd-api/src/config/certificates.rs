@@ -20,12 +20,12 @@ pub fn certificate_paths(
     if let (Some(ca), Some(cert), Some(key)) = (ca.clone(), cert, key) {
         found.push([ca, cert, key]);
     }
-    if let Some(folder) = config
+    if let Some(directory) = config
         .config_file
         .as_deref()
         .and_then(|file| file.strip_suffix("/db/etcd/config"))
     {
-        let file = |name: &str| format!("{folder}/tls/etcd/{name}");
+        let file = |name: &str| format!("{directory}/tls/etcd/{name}");
         // RKE2 mounts only the second kind into its pods.
         for pair in ["server-client", "client"] {
             found.push([
@@ -38,12 +38,12 @@ pub fn certificate_paths(
     let Some(ca) = config_ca.or(ca) else {
         return found;
     };
-    if let Some((folder, _)) = config
+    if let Some((directory, _)) = config
         .get("cert-file")
         .and_then(|file| file.rsplit_once('/'))
-        && folder.ends_with("/etcd")
+        && directory.ends_with("/etcd")
     {
-        let file = |name: &str| format!("{folder}/{name}");
+        let file = |name: &str| format!("{directory}/{name}");
         found.push([
             ca.clone(),
             file("healthcheck-client.crt"),

@@ -10,4 +10,4 @@ mod same_cluster;
 pub use certificates::certificate_paths;
 pub use endpoints::endpoints_of;
 pub use file::parse_config_file;
-pub use same_cluster::{may_be_one_cluster, of_one_cluster};
+pub use same_cluster::{in_target_cluster, may_share_cluster};

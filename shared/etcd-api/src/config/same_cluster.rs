@@ -11,11 +11,11 @@ use crate::Endpoint;
 /// Kubernetes' events may be kept in a second etcd on the same nodes (kubespray: client port 2381),
 /// and it may be well where the first one is not. `ports` are the client ports of the cluster that is
 /// meant, where they are known; else it is the one that is not for events, with the lowest port.
-pub fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
+pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let rank = |config: &EtcdConfig| {
         let own = client_ports(config);
-        let is_meant = own.iter().any(|port| ports.contains(port));
-        (!is_meant, is_for_events(config), own.first().copied())
+        let is_target = own.iter().any(|port| ports.contains(port));
+        (!is_target, is_for_events(config), own.first().copied())
     };
     let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
@@ -24,12 +24,12 @@ pub fn of_one_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let is_events_alone = matches!(rank(main), (true, true, _));
     configs
         .iter()
-        .map(|config| !is_events_alone && may_be_one_cluster(main, config))
+        .map(|config| !is_events_alone && may_share_cluster(main, config))
         .collect()
 }
 
 /// Whether two servers of one host can be of the same cluster, as far as their settings tell.
-pub fn may_be_one_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
+pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
     // A stranger that has opened the member's own files must not be lost sight of either.
     let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
     if is_shared("name") || is_shared("data-dir") {
@@ -117,7 +117,7 @@ mod tests {
         ];
         for (configs, ports, want) in cases {
             assert_eq!(
-                of_one_cluster(configs, ports),
+                in_target_cluster(configs, ports),
                 want,
                 "{configs:?} {ports:?}"
             );
@@ -132,6 +132,6 @@ mod tests {
         let list = "infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380";
         two.flags
             .insert("initial-cluster".to_owned(), list.to_owned());
-        assert_eq!(of_one_cluster(&[&one, &two], &[]), [true, true]);
+        assert_eq!(in_target_cluster(&[&one, &two], &[]), [true, true]);
     }
 }

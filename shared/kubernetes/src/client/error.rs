@@ -112,7 +112,7 @@ impl KubeError {
                 Some(at) => format!("line {} is not valid", at.line()),
                 None => "it is not a kubeconfig".to_owned(),
             },
-            _ => innermost(error),
+            _ => root_cause(error),
         };
         Self::Kubeconfig {
             file: file.to_owned(),
@@ -138,7 +138,7 @@ impl KubeError {
             },
             kube::Error::Service(_) | kube::Error::HyperError(_) => Self::Unreachable {
                 server,
-                why: innermost(error),
+                why: root_cause(error),
             },
             // An exec or a port-forward that is refused: the answer's text is not told.
             kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => {
@@ -163,7 +163,7 @@ impl KubeError {
             _ => Self::Other {
                 server,
                 what,
-                why: innermost(error),
+                why: root_cause(error),
             },
         }
     }
@@ -218,7 +218,7 @@ fn refused_upgrade(code: u16) -> &'static str {
 }
 
 /// The innermost cause: the outer texts of kube only repeat it.
-fn innermost(error: &(dyn Error + 'static)) -> String {
+fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut last = error;
     while let Some(inner) = last.source() {
         last = inner;
@@ -240,7 +240,7 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
 
 impl KubeError {
     /// Whether the API server is there and turned the request down.
-    pub fn says_no(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
             || matches!(self, Self::Managed { .. })
     }
@@ -252,7 +252,7 @@ impl KubeError {
     }
 
     /// Whether a load balancer or an election of etcd's explains it, so that another try helps.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             // A certificate that does not fit will not fit in a moment either.
             Self::Unreachable { why, .. } => !why.contains("certificate"),
@@ -356,7 +356,7 @@ mod tests {
             matches!(error, KubeError::NoCredentials { .. }),
             "{error:?}"
         );
-        assert!(!error.is_passing());
+        assert!(!error.is_transient());
         let shown = format!("{error} {error:?}");
         assert!(shown.contains("exit status: 3: expired"), "{shown}");
         for secret in ["token-1", "two", "three"] {

@@ -12,7 +12,7 @@ use kube::config::{
 use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
 
 use super::proxy::proxy_to;
-use crate::{KubeError, Selection};
+use crate::{KubeError, KubeOptions};
 
 /// The kubeconfig of a run that checks many contexts. It is parsed once, because parsing it for each
 /// context would take quadratic time.
@@ -22,11 +22,11 @@ pub struct Fleet(Arc<Kubeconfig>);
 impl Fleet {
     /// Reads this file, or else the files that kubectl would read.
     pub fn load(kubeconfig: Option<PathBuf>) -> Result<Self, KubeError> {
-        let selection = Selection {
+        let options = KubeOptions {
             kubeconfig,
-            ..Selection::default()
+            ..KubeOptions::default()
         };
-        let kubeconfig = read(&selection)?.ok_or_else(|| missing(file_name(&selection)))?;
+        let kubeconfig = read(&options)?.ok_or_else(|| missing(file_name(&options)))?;
         Ok(Self(Arc::new(kubeconfig)))
     }
 
@@ -59,8 +59,8 @@ pub struct CurrentContext {
 
 /// The current context (or the one asked for), without touching the network.
 /// `None` where there is no kubeconfig; an error where the one asked for does not exist.
-pub fn current_context(selection: &Selection) -> Result<Option<CurrentContext>, KubeError> {
-    let chosen = Chosen::read(selection)?;
+pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, KubeError> {
+    let chosen = ResolvedContext::read(options)?;
     Ok(chosen.map(|chosen| CurrentContext {
         fingerprint: chosen.fingerprint(),
         name: chosen.name,
@@ -68,8 +68,8 @@ pub fn current_context(selection: &Selection) -> Result<Option<CurrentContext>, 
 }
 
 /// The names of all contexts; none where there is no kubeconfig.
-pub fn context_names(selection: &Selection) -> Result<Vec<String>, KubeError> {
-    let contexts = read(selection)?.map(|kubeconfig| kubeconfig.contexts);
+pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
+    let contexts = read(options)?.map(|kubeconfig| kubeconfig.contexts);
     Ok(contexts
         .unwrap_or_default()
         .into_iter()
@@ -78,8 +78,8 @@ pub fn context_names(selection: &Selection) -> Result<Vec<String>, KubeError> {
 }
 
 /// Whether the chosen context's user can be used without a program that might ask a person.
-pub(crate) fn asks_nobody(selection: &Selection) -> bool {
-    match Chosen::read(selection) {
+pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
+    match ResolvedContext::read(options) {
         Ok(Some(chosen)) => chosen.user.exec.is_none() && chosen.user.auth_provider.is_none(),
         // A pod's own account asks nobody.
         Ok(None) => true,
@@ -88,7 +88,7 @@ pub(crate) fn asks_nobody(selection: &Selection) -> bool {
 }
 
 /// What is meant of a kubeconfig.
-pub(super) struct Chosen {
+pub(super) struct ResolvedContext {
     /// The context's name.
     pub name: String,
     cluster: Cluster,
@@ -97,25 +97,25 @@ pub(super) struct Chosen {
     files: String,
 }
 
-impl Chosen {
+impl ResolvedContext {
     /// `None` where there is no kubeconfig.
-    pub fn read(selection: &Selection) -> Result<Option<Self>, KubeError> {
-        let kubeconfig = match &selection.fleet {
+    pub fn read(options: &KubeOptions) -> Result<Option<Self>, KubeError> {
+        let kubeconfig = match &options.fleet {
             Some(Fleet(parsed)) => Some(Arc::clone(parsed)),
-            None => read(selection)?.map(Arc::new),
+            None => read(options)?.map(Arc::new),
         };
         let Some(kubeconfig) = kubeconfig else {
             return Ok(None);
         };
-        let name = chosen(&kubeconfig, selection)?;
-        let files = file_name(selection);
+        let name = context_name(&kubeconfig, options)?;
+        let files = file_name(options);
         let unusable = |why: String| KubeError::Kubeconfig {
             file: files.clone(),
             why,
         };
         let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
         let context = context.and_then(|named| named.context).unwrap_or_default();
-        let cluster = selection.cluster.as_ref().unwrap_or(&context.cluster);
+        let cluster = options.cluster.as_ref().unwrap_or(&context.cluster);
         let found = kubeconfig
             .clusters
             .iter()
@@ -124,12 +124,12 @@ impl Chosen {
         let found = found
             .and_then(|named| named.cluster)
             .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
-        let is_user = |user: &&NamedAuthInfo| match (&selection.user, &context.user) {
+        let is_user = |user: &&NamedAuthInfo| match (&options.user, &context.user) {
             (Some(name), _) | (None, Some(name)) => user.name == *name,
             (None, None) => false,
         };
         let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
-        if let (Some(name), None) = (&selection.user, &user) {
+        if let (Some(name), None) = (&options.user, &user) {
             return Err(unusable(format!("it has no user named \"{name}\"")));
         }
         Ok(Some(Self {
@@ -206,18 +206,18 @@ fn ca_of(known: ExecAuthCluster, file: &str) -> Option<Pem> {
     })
 }
 
-fn file_name(selection: &Selection) -> String {
-    let file = selection.kubeconfig.as_ref();
+fn file_name(options: &KubeOptions) -> String {
+    let file = options.kubeconfig.as_ref();
     file.map(|file| file.display().to_string())
         .or_else(|| std::env::var("KUBECONFIG").ok())
         .filter(|name| !name.is_empty())
         .unwrap_or_else(|| "~/.kube/config".to_owned())
 }
 
-fn read(selection: &Selection) -> Result<Option<Kubeconfig>, KubeError> {
-    let file = file_name(selection);
+fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
+    let file = file_name(options);
     let unusable = |error: KubeconfigError| KubeError::from_kubeconfig(&file, &error);
-    if let Some(path) = &selection.kubeconfig {
+    if let Some(path) = &options.kubeconfig {
         return Kubeconfig::read_from(path).map(Some).map_err(unusable);
     }
     let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
@@ -255,13 +255,13 @@ fn is_missing(error: &KubeconfigError) -> bool {
     matches!(error, KubeconfigError::ReadConfig(why, _) if why.kind() == ErrorKind::NotFound)
 }
 
-fn chosen(kubeconfig: &Kubeconfig, selection: &Selection) -> Result<String, KubeError> {
+fn context_name(kubeconfig: &Kubeconfig, options: &KubeOptions) -> Result<String, KubeError> {
     let known = || kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
     let current = kubeconfig
         .current_context
         .clone()
         .filter(|name| !name.is_empty());
-    let Some(name) = selection.context.clone().or(current) else {
+    let Some(name) = options.context.clone().or(current) else {
         return Err(KubeError::NoCurrentContext { known: known() });
     };
     if kubeconfig.contexts.iter().any(|c| c.name == name) {
@@ -280,12 +280,12 @@ mod tests {
 
     use super::*;
 
-    fn selection(folder: &Path, name: &str, text: &str) -> Selection {
-        let file = folder.join(name);
+    fn options(directory: &Path, name: &str, text: &str) -> KubeOptions {
+        let file = directory.join(name);
         std::fs::write(&file, text).unwrap();
-        Selection {
+        KubeOptions {
             kubeconfig: Some(file),
-            ..Selection::default()
+            ..KubeOptions::default()
         }
     }
 
@@ -301,14 +301,14 @@ mod tests {
 
     #[test]
     fn two_clusters_behind_one_name_are_told_apart() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (name, inside) in [("a.pem", "AAAA"), ("b.pem", "BBBB")] {
             let pem = format!("-----BEGIN CERTIFICATE-----\n{inside}\n-----END CERTIFICATE-----\n");
-            std::fs::write(folder.path().join(name), pem).unwrap();
+            std::fs::write(directory.path().join(name), pem).unwrap();
         }
         let of = |name: &str, server: &str, ca: &str| {
-            let selection = selection(folder.path(), name, &kubeconfig(server, ca));
-            current_context(&selection).unwrap().unwrap()
+            let options = options(directory.path(), name, &kubeconfig(server, ca));
+            current_context(&options).unwrap().unwrap()
         };
         let one = of("one", "https://10.0.0.1:6443", "a.pem");
         assert_eq!(one.name, "kubernetes-admin@kubernetes");
@@ -324,9 +324,9 @@ mod tests {
 
     #[test]
     fn a_broken_file_is_named_by_its_line_and_nothing_of_it_is_repeated() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let text = kubeconfig("https://10.0.0.1:6443", "a.pem").replace("{token: ", "{token: [");
-        let error = current_context(&selection(folder.path(), "broken", &text)).unwrap_err();
+        let error = current_context(&options(directory.path(), "broken", &text)).unwrap_err();
         let shown = format!("{error} {error:?}");
         assert!(!shown.contains("hunter2"), "{shown}");
         assert!(
@@ -337,24 +337,24 @@ mod tests {
 
     #[test]
     fn a_cluster_or_user_that_is_not_there_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let good = selection(
-            folder.path(),
+        let directory = tempfile::tempdir().unwrap();
+        let good = options(
+            directory.path(),
             "config",
             &kubeconfig("https://10.0.0.1:6443", "a.pem"),
         );
         let wrong = [
-            Selection {
+            KubeOptions {
                 cluster: Some("staging".to_owned()),
                 ..good.clone()
             },
-            Selection {
+            KubeOptions {
                 user: Some("staging".to_owned()),
                 ..good
             },
         ];
-        for selection in wrong {
-            let error = current_context(&selection).unwrap_err();
+        for options in wrong {
+            let error = current_context(&options).unwrap_err();
             assert!(error.to_string().contains("\"staging\""), "{error}");
         }
     }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use kube::{Client, Config};
 
 use super::error::PLUGIN;
-use super::kubeconfig::Chosen;
+use super::kubeconfig::ResolvedContext;
 use super::{credential_plugin, kuberc, oidc};
 use crate::{Fleet, KubeError};
 
 /// Which cluster is meant: kubectl's flags.
 #[derive(Clone, Debug, Default)]
-pub struct Selection {
+pub struct KubeOptions {
     /// `--kubeconfig`.
     pub kubeconfig: Option<PathBuf>,
     /// Set when this context is one of many in the same run. A login then never uses the terminal, and
@@ -59,8 +59,8 @@ pub struct KubeTarget {
 
 /// How long a program of the kubeconfig may take to fetch credentials where a person may have to type
 /// or to confirm something, and where there is none.
-const LOGIN_BY_A_PERSON: Duration = Duration::from_secs(180);
-const LOGIN: Duration = Duration::from_secs(30);
+const INTERACTIVE_LOGIN_TIMEOUT: Duration = Duration::from_secs(180);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An API server and how to log in to it: what the kubeconfig's files say. Nothing was run or sent.
 pub struct KubeLogin {
@@ -68,7 +68,7 @@ pub struct KubeLogin {
     pub server: String,
     context: Option<String>,
     config: Config,
-    selection: Selection,
+    options: KubeOptions,
 }
 
 impl KubeLogin {
@@ -76,8 +76,8 @@ impl KubeLogin {
     ///
     /// # Errors
     /// They are not there or cannot be used.
-    pub fn load(selection: &Selection) -> Result<Self, KubeError> {
-        let (mut config, context) = match Chosen::read(selection)? {
+    pub fn load(options: &KubeOptions) -> Result<Self, KubeError> {
+        let (mut config, context) = match ResolvedContext::read(options)? {
             Some(chosen) => {
                 let name = chosen.name.clone();
                 (chosen.config()?, Some(name))
@@ -87,20 +87,20 @@ impl KubeLogin {
                 None,
             ),
         };
-        if selection.insecure {
+        if options.insecure {
             config.accept_invalid_certs = true;
         }
-        if selection.impersonate.is_some() {
+        if options.impersonate.is_some() {
             config
                 .auth_info
                 .impersonate
-                .clone_from(&selection.impersonate);
+                .clone_from(&options.impersonate);
         }
-        if !selection.impersonate_groups.is_empty() {
-            config.auth_info.impersonate_groups = Some(selection.impersonate_groups.clone());
+        if !options.impersonate_groups.is_empty() {
+            config.auth_info.impersonate_groups = Some(options.impersonate_groups.clone());
         }
-        config.connect_timeout = selection.connect_timeout;
-        config.read_timeout = selection.request_timeout;
+        config.connect_timeout = options.connect_timeout;
+        config.read_timeout = options.request_timeout;
         // Else the time since the last answer counts, however long ago that was.
         config.reset_reader_on_write = true;
         let server = config.cluster_url.to_string();
@@ -108,7 +108,7 @@ impl KubeLogin {
             server: server.trim_end_matches('/').to_owned(),
             context,
             config,
-            selection: selection.clone(),
+            options: options.clone(),
         })
     }
 
@@ -125,7 +125,7 @@ impl KubeLogin {
         };
         let user = &mut self.config.auth_info;
         if user.auth_provider.as_ref().is_some_and(oidc::is_expired) {
-            user.auth_provider = Some(oidc::renew(&self.selection).await.map_err(no_credentials)?);
+            user.auth_provider = Some(oidc::renew(&self.options).await.map_err(no_credentials)?);
         }
         // As in kubectl, a stored token takes precedence over a plugin.
         let has_token = user.token.is_some() || user.token_file.is_some();
@@ -140,16 +140,21 @@ impl KubeLogin {
             ))
         };
         kuberc::check(&program).map_err(failed)?;
-        if let Some(exec) = user.exec.take_if(|_| self.selection.fleet.is_some()) {
-            let fetched =
-                tokio::time::timeout(LOGIN, credential_plugin::fetch(&program, exec, user)).await;
-            fetched.map_err(|_| too_slow(LOGIN))?.map_err(failed)?;
+        if let Some(exec) = user.exec.take_if(|_| self.options.fleet.is_some()) {
+            let fetched = tokio::time::timeout(
+                LOGIN_TIMEOUT,
+                credential_plugin::fetch(&program, exec, user),
+            )
+            .await;
+            fetched
+                .map_err(|_| too_slow(LOGIN_TIMEOUT))?
+                .map_err(failed)?;
             return self.target();
         }
         let limit = if std::io::stdin().is_terminal() {
-            LOGIN_BY_A_PERSON
+            INTERACTIVE_LOGIN_TIMEOUT
         } else {
-            LOGIN
+            LOGIN_TIMEOUT
         };
         let runtime = tokio::runtime::Handle::current();
         let (sender, receiver) = tokio::sync::oneshot::channel();
@@ -169,9 +174,9 @@ impl KubeLogin {
 
     fn target(self) -> Result<KubeTarget, KubeError> {
         let server = self.server;
-        let mut endless = self.config.clone();
-        endless.read_timeout = None;
-        endless.write_timeout = None;
+        let mut without_timeouts = self.config.clone();
+        without_timeouts.read_timeout = None;
+        without_timeouts.write_timeout = None;
         // Who asks decides whether to ask again, and for how long: kube alone would go on for minutes.
         let mut config = self.config;
         config.default_retry = false;
@@ -181,8 +186,8 @@ impl KubeLogin {
         };
         Ok(KubeTarget {
             client: client(config)?,
-            streams: client(endless)?,
-            in_fleet: self.selection.fleet.is_some(),
+            streams: client(without_timeouts)?,
+            in_fleet: self.options.fleet.is_some(),
             has_run_helper: Arc::default(),
             context: self.context,
             server: server.clone(),
@@ -192,7 +197,7 @@ impl KubeLogin {
 
 impl KubeTarget {
     /// Reads the kubeconfig (else the pod's own account) and makes a client; nothing is sent yet.
-    pub async fn load(selection: &Selection) -> Result<Self, KubeError> {
-        KubeLogin::load(selection)?.log_in().await
+    pub async fn load(options: &KubeOptions) -> Result<Self, KubeError> {
+        KubeLogin::load(options)?.log_in().await
     }
 }

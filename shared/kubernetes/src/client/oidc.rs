@@ -15,8 +15,8 @@ use kube::config::AuthProviderConfig;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-use super::kubeconfig::Chosen;
-use crate::Selection;
+use super::kubeconfig::ResolvedContext;
+use crate::KubeOptions;
 
 /// kubectl renews a token this many seconds before it expires.
 const MARGIN_SECONDS: f64 = 10.0;
@@ -38,14 +38,14 @@ fn expiry(token: &str) -> Option<f64> {
 }
 
 /// Returns the provider's settings with a current token.
-pub async fn renew(selection: &Selection) -> Result<AuthProviderConfig, String> {
+pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> {
     let _only_one = RENEWAL.lock().await;
-    let on_disk = Selection {
+    let on_disk = KubeOptions {
         fleet: None,
-        ..selection.clone()
+        ..options.clone()
     };
     let current = || {
-        Chosen::read(&on_disk)
+        ResolvedContext::read(&on_disk)
             .ok()??
             .user
             .auth_provider
@@ -56,13 +56,13 @@ pub async fn renew(selection: &Selection) -> Result<AuthProviderConfig, String> 
     }
     let mut kubectl = Command::new("kubectl");
     kubectl.args(["get", "--raw=/version", "--request-timeout=3s"]);
-    if let Some(path) = &selection.kubeconfig {
+    if let Some(path) = &options.kubeconfig {
         kubectl.arg("--kubeconfig").arg(path);
     }
     for (flag, value) in [
-        ("context", &selection.context),
-        ("cluster", &selection.cluster),
-        ("user", &selection.user),
+        ("context", &options.context),
+        ("cluster", &options.cluster),
+        ("user", &options.user),
     ] {
         kubectl.args(value.iter().map(|value| format!("--{flag}={value}")));
     }

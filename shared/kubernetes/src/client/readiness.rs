@@ -6,13 +6,13 @@ use crate::{KubeError, KubeTarget};
 
 /// The API server itself gives its etcd two seconds for each of two checks (kube-apiserver's
 /// `--etcd-healthcheck-timeout` and `--etcd-readycheck-timeout`).
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the API server answers, and says that its own etcd does not: then it answers nothing that lies
 /// there, or only after long waits.
-pub async fn lives_without_etcd(target: &KubeTarget) -> bool {
-    let asked = tokio::time::timeout(LIMIT, is_ready(target)).await;
-    asked.is_ok_and(|answer| answer.is_err_and(|error| error.blames_etcd()))
+pub async fn is_up_without_etcd(target: &KubeTarget) -> bool {
+    let result = tokio::time::timeout(TIMEOUT, is_ready(target)).await;
+    result.is_ok_and(|answer| answer.is_err_and(|error| error.blames_etcd()))
 }
 
 /// Asks `/readyz` (from Kubernetes 1.16), which every account may.

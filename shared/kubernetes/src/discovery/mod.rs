@@ -11,4 +11,4 @@ mod sources;
 mod tests;
 
 pub use node_names::etcd_node_names;
-pub use observe::{KubernetesFound, observe};
+pub use observe::{ApiDiscovery, observe};

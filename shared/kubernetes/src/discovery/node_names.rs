@@ -3,9 +3,9 @@
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
 
-use crate::client::kubeconfig::asks_nobody;
+use crate::client::kubeconfig::is_non_interactive;
 use crate::model::host_addresses;
-use crate::{KubeTarget, Selection};
+use crate::{KubeOptions, KubeTarget};
 
 /// Roles of the nodes that etcd runs on.
 const ROLES: [&str; 3] = ["etcd", "control-plane", "master"];
@@ -13,11 +13,11 @@ const ROLES: [&str; 3] = ["etcd", "control-plane", "master"];
 /// The nodes that may run etcd, with their address: those with such a role, else all. For
 /// completion: `None` at any failure, and where the kubeconfig's user would have to be asked (an
 /// exec plugin may open a browser).
-pub async fn etcd_node_names(selection: &Selection) -> Option<Vec<(String, String)>> {
-    if !asks_nobody(selection) {
+pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, String)>> {
+    if !is_non_interactive(options) {
         return None;
     }
-    let target = KubeTarget::load(selection).await.ok()?;
+    let target = KubeTarget::load(options).await.ok()?;
     let list = Api::<Node>::all(target.client)
         .list(&ListParams::default())
         .await

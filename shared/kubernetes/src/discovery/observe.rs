@@ -11,11 +11,11 @@ use kube::api::ListParams;
 use super::source::external::api_servers;
 use super::source::none::managed_by;
 use super::sources::discover;
-use crate::model::{ApiObjects, Discovered, Runs};
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
 use crate::{KubeError, KubeTarget};
 
 /// Where a cluster's own etcd and API servers are, and by which labels.
-const OWN: &[(&str, &str)] = &[
+const CONTROL_PLANE_SELECTORS: &[(&str, &str)] = &[
     ("kube-system", "component in (etcd,kube-apiserver)"),
     (
         "kube-system",
@@ -26,7 +26,7 @@ const OWN: &[(&str, &str)] = &[
 
 /// By which labels operators and charts mark etcd pods, in any namespace. Asked only where the
 /// cluster shows no etcd of its own.
-const ANYWHERE: &[&str] = &[
+const APPLICATION_SELECTORS: &[&str] = &[
     "app in (etcd,etcd-statefulset)",
     "app.kubernetes.io/name=etcd",
     "app.kubernetes.io/component in (etcd,etcd-statefulset)",
@@ -35,11 +35,11 @@ const ANYWHERE: &[&str] = &[
 
 /// What the API told.
 #[derive(Clone, Debug)]
-pub struct KubernetesFound {
+pub struct ApiDiscovery {
     /// As plain data for the observation.
     pub observation: KubernetesObservation,
     /// etcd.
-    pub etcd: Discovered,
+    pub etcd: EtcdDeployment,
     /// The processors of the nodes, by name.
     pub architectures: BTreeMap<String, String>,
 }
@@ -49,13 +49,13 @@ pub struct KubernetesFound {
 pub async fn observe(
     target: &KubeTarget,
     namespace: Option<&str>,
-) -> Result<KubernetesFound, KubeError> {
+) -> Result<ApiDiscovery, KubeError> {
     let nodes: Api<Node> = Api::all(target.client.clone());
     let all_nodes = ListParams::default();
     let (version, nodes, pods) = tokio::join!(
         target.client.apiserver_version(),
         nodes.list(&all_nodes),
-        own_pods(target, namespace),
+        control_plane_pods(target, namespace),
     );
     let mut notes = Vec::new();
     let mut objects = ApiObjects {
@@ -75,7 +75,7 @@ pub async fn observe(
     match pods {
         Ok(pods) => objects.pods = pods,
         // Half an answer would make another cluster of it: an API server that has just gone away.
-        Err(error) if error.is_passing() && !error.says_no() => return Err(error),
+        Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
         Err(error) => notes.push(error.to_string()),
     }
     let mut discovery = discover(&objects);
@@ -87,7 +87,7 @@ pub async fn observe(
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
             return Err(KubeError::Managed { provider });
         }
-        let (more, refused) = pods_anywhere(target).await;
+        let (more, refused) = application_pods(target).await;
         if more.is_empty() {
             notes.extend(refused);
         } else {
@@ -106,10 +106,10 @@ pub async fn observe(
         Some(discovery) => (discovery.source, discovery.found, discovery.nodes),
         None => (
             "none",
-            Discovered {
+            EtcdDeployment {
                 what: "not visible through the Kubernetes API".to_owned(),
                 distribution: None,
-                runs: Runs::Nowhere,
+                placement: Placement::Nowhere,
                 pods: Vec::new(),
                 endpoints: Vec::new(),
                 notes: Vec::new(),
@@ -118,7 +118,7 @@ pub async fn observe(
         ),
     };
     notes.extend(etcd.notes.iter().cloned());
-    Ok(KubernetesFound {
+    Ok(ApiDiscovery {
         observation: KubernetesObservation {
             server: target.server.clone(),
             context: target.context.clone(),
@@ -129,7 +129,7 @@ pub async fn observe(
                 source: source.to_owned(),
                 what: etcd.what.clone(),
                 distribution: etcd.distribution,
-                static_pods: etcd.runs == Runs::StaticPods,
+                static_pods: etcd.placement == Placement::StaticPods,
             }),
             nodes,
             notes,
@@ -149,7 +149,10 @@ fn failed(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
 }
 
 /// The pods of the cluster's own etcd and API servers, or all of one namespace.
-async fn own_pods(target: &KubeTarget, namespace: Option<&str>) -> Result<Vec<Pod>, KubeError> {
+async fn control_plane_pods(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+) -> Result<Vec<Pod>, KubeError> {
     if let Some(namespace) = namespace {
         let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
         let what = format!("the pods of namespace {namespace}");
@@ -158,14 +161,16 @@ async fn own_pods(target: &KubeTarget, namespace: Option<&str>) -> Result<Vec<Po
             Err(error) => Err(failed(target, &what, &error)),
         };
     }
-    let asked = OWN.iter().map(|(namespace, labels)| async move {
-        let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-        let params = ListParams::default().labels(labels);
-        (*namespace, pods.list(&params).await)
-    });
+    let requests = CONTROL_PLANE_SELECTORS
+        .iter()
+        .map(|(namespace, labels)| async move {
+            let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
+            let params = ListParams::default().labels(labels);
+            (*namespace, pods.list(&params).await)
+        });
     let mut found: Vec<Pod> = Vec::new();
     let mut refused = None;
-    for (namespace, answer) in join_all(asked).await {
+    for (namespace, answer) in join_all(requests).await {
         match answer {
             Ok(list) => found.extend(list.items),
             // That one is there in OpenShift alone; elsewhere nobody has rights in it.
@@ -180,14 +185,14 @@ async fn own_pods(target: &KubeTarget, namespace: Option<&str>) -> Result<Vec<Po
 }
 
 /// The etcd pods of operators and charts, wherever they are; what was refused, in words.
-async fn pods_anywhere(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
-    let asked = ANYWHERE.iter().map(|labels| async move {
+async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
+    let requests = APPLICATION_SELECTORS.iter().map(|labels| async move {
         let pods: Api<Pod> = Api::all(target.client.clone());
         pods.list(&ListParams::default().labels(labels)).await
     });
     let mut found: Vec<Pod> = Vec::new();
     let mut notes = Vec::new();
-    for answer in join_all(asked).await {
+    for answer in join_all(requests).await {
         match answer {
             Ok(list) => {
                 for pod in list.items {

@@ -3,15 +3,15 @@
 use diagnosis::model::{Distribution, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
-use super::source::node_service::{carries_etcd, control_plane};
+use super::source::node_service::{control_plane, has_etcd_role};
 use super::source::{
     external, kops, kubeadm, node_service, none, openshift, other_pods, rke2, talos,
 };
 use crate::model::objects::node_label;
-use crate::model::{ApiObjects, Discovered, node_facts};
+use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 
 /// Looks at the objects for one kind of place.
-type Finder = fn(&ApiObjects) -> Option<Discovered>;
+type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
 
 /// Every source, in the order in which they are asked; the last one always has an answer.
 pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
@@ -32,7 +32,7 @@ pub struct Discovery {
     /// Which source found it.
     pub source: &'static str,
     /// What it found.
-    pub found: Discovered,
+    pub found: EtcdDeployment,
     /// The nodes that carry etcd, or would.
     pub nodes: Vec<NodeObservation>,
 }
@@ -52,7 +52,7 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
             .or_else(|| marked_on_nodes(objects).filter(|_| *name == "none"));
         Some((*name, found))
     })?;
-    let nodes = carrying(objects, &found);
+    let nodes = etcd_nodes(objects, &found);
     Some(Discovery {
         source,
         found,
@@ -62,7 +62,7 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
 
 /// The distributions whose etcd does not appear in the API at all.
 fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
-    if objects.any_kubelet("+k0s") {
+    if objects.any_version_contains("+k0s") {
         return Some(Distribution::K0s);
     }
     let is_canonical = |node| node_label(node, "k8sd.io/role").is_some();
@@ -75,7 +75,7 @@ fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
 
 /// The nodes that carry etcd: those labelled so, and those with an etcd pod; else the control plane.
 /// A control-plane node that has lost its pod is among them.
-fn carrying(objects: &ApiObjects, found: &Discovered) -> Vec<NodeObservation> {
+fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservation> {
     let has_pod = |name: &str| {
         found
             .pods
@@ -86,10 +86,10 @@ fn carrying(objects: &ApiObjects, found: &Discovered) -> Vec<NodeObservation> {
         .into_iter()
         .filter_map(|node| node.metadata.name.as_deref())
         .collect();
-    let any_labelled = objects.nodes.iter().any(carries_etcd);
+    let any_labelled = objects.nodes.iter().any(has_etcd_role);
     // kubespray puts a third member on a worker where there are two control planes.
     let has_endpoint = |node: &Node| {
-        let facts = node_facts(node);
+        let facts = node_observation(node);
         let mut endpoints = found.endpoints.iter();
         endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
     };
@@ -101,8 +101,8 @@ fn carrying(objects: &ApiObjects, found: &Discovered) -> Vec<NodeObservation> {
         .iter()
         .filter(|node| {
             let name = node.metadata.name.as_deref().unwrap_or_default();
-            belongs(name, carries_etcd(node)) || has_endpoint(node)
+            belongs(name, has_etcd_role(node)) || has_endpoint(node)
         })
-        .map(node_facts)
+        .map(node_observation)
         .collect()
 }

@@ -10,25 +10,25 @@ use diagnosis::model::{Distribution, EtcdPlace, KubernetesObservation, ProcessKi
 use diagnosis::testing;
 
 use super::sources::{Discovery, discover};
-use crate::model::{ApiObjects, Runs};
+use crate::model::{ApiObjects, Placement};
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/api")
 }
 
 fn found_in(name: &str) -> Discovery {
-    let path = folder().join(format!("{name}.json"));
+    let path = directory().join(format!("{name}.json"));
     let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{name}: {error}"));
     let objects: ApiObjects = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
     discover(&objects).unwrap_or_else(|| panic!("{name}: nothing"))
 }
 
 /// (fixture, source, how it runs, pods, nodes that carry it, first endpoint)
-const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
+const CASES: &[(&str, &str, Placement, usize, usize, &str)] = &[
     (
         "kubeadm-1.20",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.78.2.11:2379",
@@ -36,7 +36,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.20-crash-loop",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.78.2.11:2379",
@@ -44,7 +44,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.29-rejected",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.0.0.11:2379",
@@ -52,7 +52,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.29",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.134.0.11:2379",
@@ -60,7 +60,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.31",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.134.0.11:2379",
@@ -68,7 +68,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.34",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.134.0.11:2379",
@@ -76,7 +76,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kind-1.36",
         "kubeadm",
-        Runs::StaticPods,
+        Placement::StaticPods,
         1,
         1,
         "https://172.18.0.2:2379",
@@ -84,7 +84,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "rke2-1.28",
         "rke2",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://10.1.0.11:2379",
@@ -92,7 +92,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kops-1.29",
         "kops",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://172.20.32.10:4001",
@@ -100,7 +100,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "openshift-4.16",
         "openshift",
-        Runs::StaticPods,
+        Placement::StaticPods,
         3,
         3,
         "https://192.168.126.11:2379",
@@ -108,7 +108,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "talos-1.34",
         "talos",
-        Runs::Nodes,
+        Placement::Nodes,
         0,
         3,
         "https://10.5.0.2:2379",
@@ -116,7 +116,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "k3s-1.30-etcd",
         "node-role",
-        Runs::Nodes,
+        Placement::Nodes,
         0,
         3,
         "https://10.6.0.1:2379",
@@ -124,7 +124,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "rke1-1.20",
         "node-role",
-        Runs::Nodes,
+        Placement::Nodes,
         0,
         3,
         "https://10.78.0.11:2379",
@@ -132,7 +132,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubespray-1.30",
         "external",
-        Runs::Nodes,
+        Placement::Nodes,
         0,
         3,
         "https://10.10.0.1:2379",
@@ -140,7 +140,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "kubeadm-1.27-external-etcd",
         "external",
-        Runs::External,
+        Placement::External,
         0,
         2,
         "https://10.9.1.1:2379",
@@ -148,7 +148,7 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "hypershift-4.17",
         "pods",
-        Runs::Pods,
+        Placement::Pods,
         3,
         3,
         "https://etcd-0.etcd-discovery.clusters-demo.svc:2379",
@@ -156,23 +156,23 @@ const CASES: &[(&str, &str, Runs, usize, usize, &str)] = &[
     (
         "stateful-set-1.30",
         "pods",
-        Runs::Pods,
+        Placement::Pods,
         3,
         3,
         "http://my-etcd-0.my-etcd-headless.databases.svc.cluster.local:2379",
     ),
-    ("hosted-several-1.30", "pods", Runs::Nowhere, 0, 0, ""),
-    ("k3s-1.30-sqlite", "none", Runs::Nowhere, 0, 1, ""),
-    ("eks-1.33", "none", Runs::Nowhere, 0, 0, ""),
-    ("gke-1.32", "none", Runs::Nowhere, 0, 0, ""),
-    ("aks-1.31", "none", Runs::Nowhere, 0, 0, ""),
-    ("microk8s-1.29", "none", Runs::Nowhere, 0, 0, ""),
-    ("k0s-1.31", "none", Runs::Nowhere, 0, 0, ""),
+    ("hosted-several-1.30", "pods", Placement::Nowhere, 0, 0, ""),
+    ("k3s-1.30-sqlite", "none", Placement::Nowhere, 0, 1, ""),
+    ("eks-1.33", "none", Placement::Nowhere, 0, 0, ""),
+    ("gke-1.32", "none", Placement::Nowhere, 0, 0, ""),
+    ("aks-1.31", "none", Placement::Nowhere, 0, 0, ""),
+    ("microk8s-1.29", "none", Placement::Nowhere, 0, 0, ""),
+    ("k0s-1.31", "none", Placement::Nowhere, 0, 0, ""),
 ];
 
 #[test]
 fn every_fixture_has_a_case_and_is_found() {
-    let files: BTreeSet<String> = fs::read_dir(folder())
+    let files: BTreeSet<String> = fs::read_dir(directory())
         .unwrap()
         .flatten()
         .filter_map(|entry| {
@@ -182,11 +182,11 @@ fn every_fixture_has_a_case_and_is_found() {
         .collect();
     let named: BTreeSet<String> = CASES.iter().map(|case| case.0.to_owned()).collect();
     assert_eq!(files, named);
-    for (name, source, runs, pods, nodes, endpoint) in CASES {
+    for (name, source, placement, pods, nodes, endpoint) in CASES {
         let Discovery {
             source: by,
             found,
-            nodes: carrying,
+            nodes: etcd_nodes,
         } = found_in(name);
         let first = found
             .endpoints
@@ -196,18 +196,18 @@ fn every_fixture_has_a_case_and_is_found() {
         assert_eq!(
             (
                 by,
-                found.runs,
+                found.placement,
                 found.pods.len(),
-                carrying.len(),
+                etcd_nodes.len(),
                 first.as_str()
             ),
-            (*source, *runs, *pods, *nodes, *endpoint),
+            (*source, *placement, *pods, *nodes, *endpoint),
             "{name}: {}",
             found.what
         );
         // RKE2 and k3s have conditions of their own that are True where all is well.
-        assert!(carrying.iter().all(|n| n.pressures.is_empty()), "{name}");
-        if *runs == Runs::Nowhere {
+        assert!(etcd_nodes.iter().all(|n| n.pressures.is_empty()), "{name}");
+        if *placement == Placement::Nowhere {
             assert!(!found.notes.is_empty(), "{name} says why there is none");
         }
     }
@@ -215,7 +215,7 @@ fn every_fixture_has_a_case_and_is_found() {
 
 #[test]
 fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
-    let text = fs::read_to_string(folder().join("kops-1.29.json")).unwrap();
+    let text = fs::read_to_string(directory().join("kops-1.29.json")).unwrap();
     for (name, port) in [("events", 4002), ("leases", 4004)] {
         let text = text.replace("etcd-manager-events", &format!("etcd-manager-{name}"));
         let found = discover(&serde_json::from_str(&text).unwrap())
@@ -228,7 +228,7 @@ fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
 }
 
 #[test]
-fn where_there_is_none_the_reason_is_named() {
+fn a_note_explains_why_no_etcd_is_visible() {
     for (name, words) in [
         ("eks-1.33", "managed by Amazon EKS"),
         ("gke-1.32", "managed by Google GKE"),
@@ -244,7 +244,7 @@ fn where_there_is_none_the_reason_is_named() {
 }
 
 #[test]
-fn a_crash_loop_is_read_with_its_last_end() {
+fn a_crash_loop_is_read_with_its_last_termination() {
     let found = found_in("kubeadm-1.20-crash-loop").found;
     let pod = &found.pods[0];
     assert_eq!(pod.process.state, ProcessState::Restarting);
@@ -254,7 +254,7 @@ fn a_crash_loop_is_read_with_its_last_end() {
     assert!(facts.mirror);
     assert_eq!(facts.ready, Some(false));
     assert_eq!(facts.last_termination.as_ref().unwrap().exit_code, 2);
-    assert!(!pod.runs() && found.pods[1].runs());
+    assert!(!pod.is_running() && found.pods[1].is_running());
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn a_named_namespace_is_not_answered_with_the_nodes_etcd() {
         if !matches!(*source, "talos" | "node-role" | "none") {
             continue;
         }
-        let text = fs::read_to_string(folder().join(format!("{name}.json"))).unwrap();
+        let text = fs::read_to_string(directory().join(format!("{name}.json"))).unwrap();
         let mut objects: ApiObjects = serde_json::from_str(&text).unwrap();
         objects.pods.clear();
         objects.of_one_namespace = true;

@@ -13,7 +13,7 @@ pub enum HelperPodError {
     Api(#[from] KubeError),
     /// The account has no permission to it.
     #[error("no permission to {verb} {what} in namespace {namespace}: {message}")]
-    NoRight {
+    Forbidden {
         /// `create`, `delete`, …
         verb: &'static str,
         /// `pods`, `configmaps`, `pods/exec`.
@@ -53,7 +53,7 @@ pub enum HelperPodError {
     },
     /// A folder of the node that it needs is not there.
     #[error("node {node} lacks a path that the helper pod needs: {why}")]
-    NoFolder {
+    MissingPath {
         /// Node.
         node: String,
         /// The kubelet's word.
@@ -74,7 +74,7 @@ pub enum HelperPodError {
         "the kubelet of node {node} did not pick up the helper pod within {seconds} s: it is not \
          running, or cannot reach the API server"
     )]
-    NotSeen {
+    NotPickedUp {
         /// Node.
         node: String,
         /// The time allowed.
@@ -82,7 +82,7 @@ pub enum HelperPodError {
     },
     /// The API server cannot reach the kubelet.
     #[error("the kubelet of node {node} is unreachable: {message}")]
-    KubeletAway {
+    KubeletUnreachable {
         /// Node.
         node: String,
         /// The API server's words.
@@ -96,7 +96,7 @@ pub enum HelperPodError {
     },
     /// It was deleted, and its kubelet does not take it away.
     #[error("the helper pod on node {node} still exists {seconds} s after it was deleted")]
-    Stays {
+    NotRemoved {
         /// Node.
         node: String,
         /// The time allowed.
@@ -114,7 +114,7 @@ pub enum HelperPodError {
 
 impl HelperPodError {
     /// A failed creation or deletion of an object.
-    pub(super) fn of_request(
+    pub(super) fn from_request(
         error: KubeError,
         verb: &'static str,
         what: &'static str,
@@ -124,7 +124,7 @@ impl HelperPodError {
         match error {
             KubeError::Answered {
                 code: 403, message, ..
-            } if is_missing_right(&message) => Self::NoRight {
+            } if is_rbac_denial(&message) => Self::Forbidden {
                 verb,
                 what,
                 namespace: namespace.to_owned(),
@@ -135,7 +135,7 @@ impl HelperPodError {
                 code: 500..=504,
                 message,
                 ..
-            } if message.contains("error dialing backend") => Self::KubeletAway {
+            } if message.contains("error dialing backend") => Self::KubeletUnreachable {
                 node: node.to_owned(),
                 message,
             },
@@ -162,17 +162,17 @@ impl HelperPodError {
     /// Id of the refusal that it is, where nothing was changed because of it.
     pub fn refusal_id(&self) -> Option<RefusalId> {
         match self {
-            Self::NoRight { .. } => Some(RefusalId::NoRight),
+            Self::Forbidden { .. } => Some(RefusalId::NoRight),
             Self::NotAdmitted { .. } => Some(RefusalId::NotAdmitted),
             Self::AlwaysPull { .. } => Some(RefusalId::AlwaysPullImages),
             Self::NoImage { .. } => Some(RefusalId::NoHelperImage),
-            Self::NotStarted { .. } | Self::NotSeen { .. } | Self::NoFolder { .. } => {
+            Self::NotStarted { .. } | Self::NotPickedUp { .. } | Self::MissingPath { .. } => {
                 Some(RefusalId::HelperNotStarted)
             }
             Self::Api(_)
-            | Self::KubeletAway { .. }
+            | Self::KubeletUnreachable { .. }
             | Self::NoResponse { .. }
-            | Self::Stays { .. }
+            | Self::NotRemoved { .. }
             | Self::Ended { .. } => None,
         }
     }
@@ -180,7 +180,7 @@ impl HelperPodError {
 
 /// RBAC's words: `User "x" cannot create resource "pods" in API group "" in the namespace "y"`.
 /// Pod Security and quotas answer 403, too, with words of their own.
-pub(super) fn is_missing_right(message: &str) -> bool {
+pub(super) fn is_rbac_denial(message: &str) -> bool {
     message.contains("cannot ") && message.contains(" resource ")
 }
 
@@ -188,9 +188,9 @@ impl Explain for HelperPodError {
     fn kind(&self) -> Kind {
         match self {
             Self::Api(error) => error.kind(),
-            Self::KubeletAway { .. }
+            Self::KubeletUnreachable { .. }
             | Self::NoResponse { .. }
-            | Self::Stays { .. }
+            | Self::NotRemoved { .. }
             | Self::Ended { .. } => Kind::Failed,
             _ => Kind::Refused,
         }
@@ -202,7 +202,7 @@ impl Explain for HelperPodError {
         Some(match self {
             Self::Api(error) => return error.hint(),
             Self::Ended { .. } => return None,
-            Self::NoRight { .. } => "Print the roles that each access method needs:\n  kubectl etcd-health --rbac".to_owned(),
+            Self::Forbidden { .. } => "Print the roles that each access method needs:\n  kubectl etcd-health --rbac".to_owned(),
             // Kubernetes up to 1.24. The wording depends on the release.
             Self::NotAdmitted { message, .. }
                 if message.contains("PodSecurityPolicy")
@@ -219,14 +219,14 @@ impl Explain for HelperPodError {
             Self::AlwaysPull { .. } | Self::NoImage { .. } => format!(
                 "{NO_POD}. Otherwise, name an image that the node can pull with `--helper-image IMAGE`. \
                  Any image works, even one without a shell."),
-            Self::NoFolder { .. } => "Check on the node why the path is missing; a file system may not be \
+            Self::MissingPath { .. } => "Check on the node why the path is missing; a file system may not be \
                  mounted. If etcd's data is permanently lost, or the path is that of `--aside-dir`, \
                  create an empty directory with mode 700.".to_owned(),
             Self::NotStarted { node, .. } => format!("{NO_POD}. To find out why the pod did not start, run:\n  kubectl describe node {node}"),
-            Self::KubeletAway { .. } | Self::NoResponse { .. } | Self::Stays { .. } =>
+            Self::KubeletUnreachable { .. } | Self::NoResponse { .. } | Self::NotRemoved { .. } =>
                 "Completed steps are kept. Before you resume, check the kubelet on the node:\n  \
                  systemctl status kubelet".to_owned(),
-            Self::NotSeen { .. } => format!(
+            Self::NotPickedUp { .. } => format!(
                 "Since kubeadm 1.33, a kubelet loses its API server when the etcd member on its node \
                  fails. {NO_POD}. The kubelet must be running; check that on the node:\n  systemctl status kubelet"),
         })
@@ -248,9 +248,9 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_right_is_told_from_an_admission() {
+    fn rbac_denials_and_admission_failures_are_distinguished() {
         let of = |message: &str| {
-            HelperPodError::of_request(
+            HelperPodError::from_request(
                 answered(403, message),
                 "create",
                 "pods",
@@ -278,9 +278,9 @@ mod tests {
             500,
             "error dialing backend: dial tcp 10.0.0.1:10250: connection refused",
         );
-        let away = HelperPodError::of_request(dial, "create", "pods/exec", "kube-system", "n1");
+        let away = HelperPodError::from_request(dial, "create", "pods/exec", "kube-system", "n1");
         assert!(away.hint().unwrap().contains("systemctl status kubelet"));
-        let other = HelperPodError::of_request(answered(500, "x"), "create", "pods", "a", "b");
+        let other = HelperPodError::from_request(answered(500, "x"), "create", "pods", "a", "b");
         assert_eq!(other.refusal_id(), None);
     }
 }

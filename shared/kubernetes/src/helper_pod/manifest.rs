@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 /// Where the helper program lies in its pod.
 pub const PROGRAM: &str = "/kubectl-etcd/helper";
 /// The folder of the ConfigMap that it comes from.
-const FOLDER: &str = "/kubectl-etcd";
+const MOUNT_PATH: &str = "/kubectl-etcd";
 /// The label of everything that this tool makes in a cluster.
-pub(super) const MANAGED: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
+pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
 /// The label of the run that made it.
-pub(super) const RUN: &str = "kubectl-etcd/run";
+pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
 
 /// What a helper pod is to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub(super) fn run_label(run: &str) -> String {
 }
 
 fn labels(run: &str) -> Value {
-    json!({ MANAGED.0: MANAGED.1, RUN: run_label(run) })
+    json!({ MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1, RUN_LABEL: run_label(run) })
 }
 
 /// The ConfigMap that carries the program.
@@ -91,7 +91,7 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
         "name": "program",
         "configMap": { "name": spec.config_map, "defaultMode": 0o755 },
     })];
-    let mut mounts = vec![json!({ "name": "program", "mountPath": FOLDER, "readOnly": true })];
+    let mut mounts = vec![json!({ "name": "program", "mountPath": MOUNT_PATH, "readOnly": true })];
     let paths = [
         (&spec.folders, "Directory"),
         (&spec.own_directories, "DirectoryOrCreate"),
@@ -206,7 +206,7 @@ mod tests {
     fn names_and_labels_are_fit_for_kubernetes() {
         assert_eq!(safe_name("20261122T10Z-CP 1_"), "20261122t10z-cp-1");
         let map = config_map("kube-system", "a", "-x y/z-", b"\x7fELF");
-        assert_eq!(map["metadata"]["labels"][RUN], "x-y-z");
+        assert_eq!(map["metadata"]["labels"][RUN_LABEL], "x-y-z");
         assert_eq!(map["binaryData"]["helper"], "f0VMRg==");
     }
 }

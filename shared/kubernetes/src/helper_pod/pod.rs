@@ -12,19 +12,19 @@ use machine::{Machine, Socket};
 use node_helper::Outcome;
 use serde_json::Value;
 
-use super::removal::{get, is_unseen, remove};
-use super::retry::{PAUSE, may_retry, patiently};
+use super::removal::{awaits_kubelet, get, remove};
+use super::retry::{POLL_INTERVAL, may_retry, with_retries};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
-use crate::pods::{Execution, exec_agent, log_tail, pod_events};
+use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
 use crate::{KubeError, KubeTarget};
 
 /// A kubelet that has the image starts a pod in some seconds; a busy one takes longer.
-const START: Duration = Duration::from_secs(90);
+const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// A kubelet that runs says within a second or two that it has seen the pod (`status.startTime`),
 /// long before its container starts.
-const SEEN: Duration = Duration::from_secs(30);
+const PICKUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A folder that is there is mounted long before this.
-const MOUNTED: Duration = Duration::from_secs(5);
+const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The container's name.
 const CONTAINER: &str = "helper";
 
@@ -54,18 +54,18 @@ impl HelperPod {
             name: spec.name.clone(),
             node: spec.node.clone(),
         };
-        match helper.look().await? {
+        match helper.fetch().await? {
             Some(found) if is_running(&found) => {
-                cleanup_list::note(target, &spec.namespace, &spec.name, &spec.node);
-                cleanup_list::answered(&spec.namespace, &spec.name);
+                cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
+                cleanup_list::mark_answered(&spec.namespace, &spec.name);
                 return Ok(helper);
             }
             Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
             None => {}
         }
         let wanted = manifest::pod(spec);
-        helper.rehearse(spec, &wanted).await?;
-        cleanup_list::note(target, &spec.namespace, &spec.name, &spec.node);
+        helper.dry_run(spec, &wanted).await?;
+        cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
         let started = helper.create(spec, &wanted, program).await;
         if started.is_err() {
             // The cause is worth more than a failing clean-up's.
@@ -76,11 +76,11 @@ impl HelperPod {
 
     /// Keeps it when the program ends.
     pub fn keep(&self) {
-        cleanup_list::forget(&self.namespace, &self.name);
+        cleanup_list::unregister(&self.namespace, &self.name);
     }
 
-    fn at(&self) -> Execution<'_> {
-        Execution {
+    fn container(&self) -> ContainerRef<'_> {
+        ContainerRef {
             namespace: &self.namespace,
             pod: &self.name,
             container: CONTAINER,
@@ -121,21 +121,21 @@ impl HelperPod {
         let words = [&[PROGRAM], agent].concat();
         let began = Instant::now();
         loop {
-            match exec_agent(&self.target, &self.at(), &words, deadline).await {
+            match exec_agent(&self.target, &self.container(), &words, deadline).await {
                 Ok(machine) => {
-                    cleanup_list::reached(&self.namespace, &self.name, true);
+                    cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, true);
                     self.target.has_run_helper.store(true, Ordering::Relaxed);
                     return Ok(machine);
                 }
                 Err(error) if may_retry(&self.target, &error, began) => {
-                    tokio::time::sleep(PAUSE * 2).await;
+                    tokio::time::sleep(POLL_INTERVAL * 2).await;
                 }
                 Err(error) => {
                     let (namespace, node) = (&self.namespace, &self.node);
                     let error =
-                        HelperPodError::of_request(error, "create", "pods/exec", namespace, node);
-                    let is_reached = !matches!(error, HelperPodError::KubeletAway { .. });
-                    cleanup_list::reached(namespace, &self.name, is_reached);
+                        HelperPodError::from_request(error, "create", "pods/exec", namespace, node);
+                    let is_reached = !matches!(error, HelperPodError::KubeletUnreachable { .. });
+                    cleanup_list::set_kubelet_reachable(namespace, &self.name, is_reached);
                     return Err(error);
                 }
             }
@@ -149,7 +149,13 @@ impl HelperPod {
             endpoint: endpoint.to_string(),
             why,
         };
-        let machine = exec_agent(&self.target, &self.at(), &[PROGRAM, "agent"], START).await;
+        let machine = exec_agent(
+            &self.target,
+            &self.container(),
+            &[PROGRAM, "agent"],
+            START_TIMEOUT,
+        )
+        .await;
         let machine = machine.map_err(|error| no_route(error.to_string()))?;
         let stream = machine
             .connect(Socket::Tcp(&endpoint.host, endpoint.port))
@@ -169,33 +175,40 @@ impl HelperPod {
     ///
     /// # Errors
     /// The kubelet does not tell them.
-    pub async fn first_words(&self) -> Result<Vec<Outcome>, HelperPodError> {
+    pub async fn first_outcomes(&self) -> Result<Vec<Outcome>, HelperPodError> {
         let began = Instant::now();
         loop {
-            let read = log_tail(&self.target, &self.at(), 10, false, Duration::from_secs(10)).await;
+            let read = log_tail(
+                &self.target,
+                &self.container(),
+                10,
+                false,
+                Duration::from_secs(10),
+            )
+            .await;
             let (lines, error) = match read {
                 Ok(lines) => (lines, None),
                 Err(error) => (Vec::new(), Some(error)),
             };
-            let said = node_helper::parse(&lines.join("\n")).unwrap_or_default();
-            if !said.is_empty() {
-                return Ok(said);
+            let outcomes = node_helper::parse(&lines.join("\n")).unwrap_or_default();
+            if !outcomes.is_empty() {
+                return Ok(outcomes);
             }
-            if began.elapsed() > START {
+            if began.elapsed() > START_TIMEOUT {
                 return Err(match error {
                     Some(error) => error.into(),
                     None => HelperPodError::NotStarted {
                         node: self.node.clone(),
-                        seconds: START.as_secs(),
+                        seconds: START_TIMEOUT.as_secs(),
                         last: "the pod produced no output".to_owned(),
                     },
                 });
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn look(&self) -> Result<Option<Pod>, HelperPodError> {
+    async fn fetch(&self) -> Result<Option<Pod>, HelperPodError> {
         get(&self.target, &self.namespace, &self.name).await
     }
 
@@ -209,9 +222,9 @@ impl HelperPod {
             let map = manifest::config_map(&spec.namespace, &spec.config_map, &spec.run, program);
             self.create_config_map(&spec.config_map, map).await?;
         }
-        let made = self.ask_for(wanted, &PostParams::default()).await;
-        cleanup_list::answered(&self.namespace, &self.name);
-        match made {
+        let created = self.post_pod(wanted, &PostParams::default()).await;
+        cleanup_list::mark_answered(&self.namespace, &self.name);
+        match created {
             // Of a call whose answer was lost.
             Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
             Err(error) => return Err(self.refused(error)),
@@ -221,17 +234,17 @@ impl HelperPod {
 
     /// What rights and admissions say of it, before anything is made; a pod that an admission changes
     /// so that its image is pulled must never be there.
-    async fn rehearse(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
+    async fn dry_run(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
         let params = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        let would_be = match self.ask_for(wanted, &params).await {
+        let would_be = match self.post_pod(wanted, &params).await {
             Ok(pod) => pod,
-            Err(error) if is_no_word(&error) => return Ok(()),
+            Err(error) if is_inconclusive(&error) => return Ok(()),
             Err(error) => return Err(self.refused(error)),
         };
-        if pulls(&would_be) && !spec.may_pull {
+        if always_pulls(&would_be) && !spec.may_pull {
             return Err(HelperPodError::AlwaysPull {
                 node: self.node.clone(),
                 image: spec.image.clone(),
@@ -242,9 +255,9 @@ impl HelperPod {
 
     /// Asks for the pod as it is written: a writer of all that a pod can have would be a large part of
     /// the program.
-    async fn ask_for(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
+    async fn post_pod(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
         let pods = Request::new(Pod::url_path(&(), Some(&self.namespace)));
-        patiently(&self.target, "the helper pod", || async {
+        with_retries(&self.target, "the helper pod", || async {
             let request = pods.create(params, wanted.to_string().into_bytes());
             let request = request.map_err(kube::Error::BuildRequest)?;
             self.target.client.request(request).await
@@ -253,28 +266,28 @@ impl HelperPod {
     }
 
     fn refused(&self, error: KubeError) -> HelperPodError {
-        HelperPodError::of_request(error, "create", "pods", &self.namespace, &self.node)
+        HelperPodError::from_request(error, "create", "pods", &self.namespace, &self.node)
     }
 
     async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let wanted: ConfigMap = object(map, &self.target)?;
         let params = PostParams::default();
-        let made = patiently(&self.target, "the helper's ConfigMap", || {
+        let created = with_retries(&self.target, "the helper's ConfigMap", || {
             maps.create(&params, &wanted)
         })
         .await;
-        match made {
+        match created {
             Ok(_) => Ok(()),
             // An earlier life of the run left it, perhaps with another version of the program.
             Err(KubeError::Answered { code: 409, .. }) => {
-                let replaced = patiently(&self.target, "the helper's ConfigMap", || {
+                let replaced = with_retries(&self.target, "the helper's ConfigMap", || {
                     maps.replace(name, &params, &wanted)
                 })
                 .await;
                 replaced.map(drop).map_err(HelperPodError::from)
             }
-            Err(error) => Err(HelperPodError::of_request(
+            Err(error) => Err(HelperPodError::from_request(
                 error,
                 "create",
                 "configmaps",
@@ -287,25 +300,25 @@ impl HelperPod {
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
         let mut last = "the pod was created".to_owned();
-        let mut ask_why = MOUNTED;
-        while began.elapsed() < START {
-            match self.look().await {
+        let mut next_mount_check = MOUNT_CHECK_INTERVAL;
+        while began.elapsed() < START_TIMEOUT {
+            match self.fetch().await {
                 Ok(Some(pod)) if is_running(&pod) => return Ok(()),
                 Ok(Some(pod)) => {
-                    if let Some(error) = self.hopeless(&pod, image) {
+                    if let Some(error) = self.permanent_failure(&pod, image) {
                         return Err(error);
                     }
-                    if is_unseen(&pod) && began.elapsed() > SEEN {
-                        return Err(HelperPodError::NotSeen {
+                    if awaits_kubelet(&pod) && began.elapsed() > PICKUP_TIMEOUT {
+                        return Err(HelperPodError::NotPickedUp {
                             node: self.node.clone(),
-                            seconds: SEEN.as_secs(),
+                            seconds: PICKUP_TIMEOUT.as_secs(),
                         });
                     }
                     last = state_of(&pod);
-                    if began.elapsed() > ask_why {
-                        ask_why += MOUNTED;
-                        if let Some(why) = self.missing_folder().await {
-                            return Err(HelperPodError::NoFolder {
+                    if began.elapsed() > next_mount_check {
+                        next_mount_check += MOUNT_CHECK_INTERVAL;
+                        if let Some(why) = self.missing_path().await {
+                            return Err(HelperPodError::MissingPath {
                                 node: self.node.clone(),
                                 why,
                             });
@@ -320,17 +333,17 @@ impl HelperPod {
                 }
                 Err(error) => last = error.to_string(),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(HelperPodError::NotStarted {
             node: self.node.clone(),
-            seconds: START.as_secs(),
+            seconds: START_TIMEOUT.as_secs(),
             last,
         })
     }
 
     /// The kubelet's word on a folder that is not there: it would try again for ever.
-    async fn missing_folder(&self) -> Option<String> {
+    async fn missing_path(&self) -> Option<String> {
         // Without the right to read events the wait ends by its deadline.
         let events = pod_events(&self.target, &self.namespace, &self.name).await;
         let mut failed = events.ok()?.into_iter().filter_map(|event| {
@@ -341,7 +354,7 @@ impl HelperPod {
     }
 
     /// A state out of which it does not come by itself.
-    fn hopeless(&self, pod: &Pod, image: &str) -> Option<HelperPodError> {
+    fn permanent_failure(&self, pod: &Pod, image: &str) -> Option<HelperPodError> {
         let status = pod.status.as_ref()?;
         if status.phase.as_deref() == Some("Failed") {
             return Some(HelperPodError::Ended {
@@ -371,7 +384,7 @@ impl HelperPod {
 
 /// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
 /// plugin/pkg/admission/alwayspullimages/admission.go).
-fn pulls(pod: &Pod) -> bool {
+fn always_pulls(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut policies = containers.filter_map(|container| container.image_pull_policy.as_deref());
     policies.any(|policy| policy == "Always")
@@ -379,7 +392,7 @@ fn pulls(pod: &Pod) -> bool {
 
 /// Whether the answer to a rehearsal says nothing of the thing itself: the name is still taken, or a
 /// webhook takes no part in rehearsals (k8s apiserver pkg/admission/plugin/webhook/errors).
-fn is_no_word(error: &KubeError) -> bool {
+fn is_inconclusive(error: &KubeError) -> bool {
     matches!(error, KubeError::Answered { code: 409, .. })
         || matches!(error, KubeError::Answered { message, .. }
             if message.contains("does not support dry run"))
@@ -443,12 +456,12 @@ mod tests {
             let containers = json!([{ "name": CONTAINER, "imagePullPolicy": policy }]);
             let pod = json!({ "metadata": {}, "spec": { "containers": containers } });
             let pod: Pod = serde_json::from_value(pod).unwrap();
-            assert_eq!(pulls(&pod), want, "{policy}");
+            assert_eq!(always_pulls(&pod), want, "{policy}");
         }
     }
 
     #[test]
-    fn a_webhook_that_does_not_rehearse_forbids_nothing() {
+    fn a_webhook_without_dry_run_support_is_inconclusive() {
         let answered = |code, message: &str| KubeError::Answered {
             server: "s".to_owned(),
             what: "w".to_owned(),
@@ -457,8 +470,8 @@ mod tests {
             message: message.to_owned(),
         };
         let webhook = "admission webhook \"a.example\" does not support dry run";
-        assert!(is_no_word(&answered(400, webhook)));
+        assert!(is_inconclusive(&answered(400, webhook)));
         let denied = "admission webhook \"a.example\" denied the request: no hostPath";
-        assert!(!is_no_word(&answered(400, denied)));
+        assert!(!is_inconclusive(&answered(400, denied)));
     }
 }

@@ -8,21 +8,21 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, Preconditions};
 
-use super::retry::{PAUSE, patiently};
+use super::retry::{POLL_INTERVAL, with_retries};
 use super::{HelperPodError, cleanup_list, manifest};
 use crate::{KubeError, KubeTarget};
 
 /// How long a container may take to end: a kubelet that starts and ends many pods at once works them
 /// off one after the other.
-const GONE: Duration = Duration::from_secs(120);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long the API server may take to make a pod that it was asked for.
-const MADE: Duration = Duration::from_secs(2);
+const CREATION_GRACE: Duration = Duration::from_secs(2);
 
 const WHAT: &str = "the helper pod";
 
 /// How long it is waited for where the kubelet could not be reached before.
-const SILENT: Duration = Duration::from_secs(5);
+const UNREACHABLE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Removes pod and ConfigMap of a name; done when its container has ended.
 pub(super) async fn remove(
@@ -31,46 +31,46 @@ pub(super) async fn remove(
     name: &str,
     node: &str,
 ) -> Result<(), HelperPodError> {
-    remove_within(GONE, target, namespace, name, node).await
+    remove_within(REMOVAL_TIMEOUT, target, namespace, name, node).await
 }
 
 /// The same, with less patience.
 async fn remove_within(
-    patience: Duration,
+    timeout: Duration,
     target: &Arc<KubeTarget>,
     namespace: &str,
     name: &str,
     node: &str,
 ) -> Result<(), HelperPodError> {
-    let refused = |what| move |e| HelperPodError::of_request(e, "delete", what, namespace, node);
+    let refused = |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
     let began = Instant::now();
-    let mut stays = false;
+    let mut timed_out = false;
     while let Some(pod) = get(target, namespace, name).await? {
         delete(target, namespace, name, &pod)
             .await
             .map_err(refused("pods"))?;
-        stays = began.elapsed() > patience;
-        if stays {
+        timed_out = began.elapsed() > timeout;
+        if timed_out {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     // Last: a kubelet that misses it while the pod is there keeps asking for it. Also where the pod
     // stays, since nothing would lead to it later.
     let maps: Api<ConfigMap> = Api::namespaced(target.client.clone(), namespace);
     let params = DeleteParams::default();
-    let deleted = patiently(target, "the helper's ConfigMap", || {
+    let deleted = with_retries(target, "the helper's ConfigMap", || {
         maps.delete(name, &params)
     })
     .await;
     ignore_missing(deleted).map_err(refused("configmaps"))?;
-    if stays {
-        return Err(HelperPodError::Stays {
+    if timed_out {
+        return Err(HelperPodError::NotRemoved {
             node: node.to_owned(),
-            seconds: patience.as_secs(),
+            seconds: timeout.as_secs(),
         });
     }
-    cleanup_list::forget(namespace, name);
+    cleanup_list::unregister(namespace, name);
     Ok(())
 }
 
@@ -82,7 +82,7 @@ async fn delete(
     pod: &Pod,
 ) -> Result<(), KubeError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let params = if runs_nowhere(pod) {
+    let params = if may_force_delete(pod) {
         // Only while it is still the one that was looked at: a kubelet may have taken it up by now.
         DeleteParams::default()
             .grace_period(0)
@@ -95,7 +95,7 @@ async fn delete(
     } else {
         return Ok(());
     };
-    let deleted = patiently(target, WHAT, || pods.delete(name, &params)).await;
+    let deleted = with_retries(target, WHAT, || pods.delete(name, &params)).await;
     match ignore_missing(deleted) {
         // It has changed: the next look tells how.
         Err(KubeError::Answered { code: 409, .. }) => Ok(()),
@@ -106,8 +106,8 @@ async fn delete(
 /// Whether no container of it runs, or will: its kubelet never took notice of it, or has ended it.
 /// A kubelet keeps the object for up to a minute more, until it has tidied up (1.20:
 /// pkg/kubelet/kubelet_pods.go, `PodResourcesAreReclaimed`); it does that without the object, too.
-fn runs_nowhere(pod: &Pod) -> bool {
-    is_unseen(pod) || has_ended(pod)
+fn may_force_delete(pod: &Pod) -> bool {
+    awaits_kubelet(pod) || has_ended(pod)
 }
 
 /// Whether its containers have ended; none is ever started again (`restartPolicy: Never`). Of one that
@@ -135,7 +135,7 @@ fn has_ended(pod: &Pod) -> bool {
 /// # Errors
 /// The API server refuses.
 pub async fn remove_ended(target: &Arc<KubeTarget>, namespace: &str) -> Result<(), HelperPodError> {
-    remove_all_that(target, namespace, has_ended).await
+    remove_matching(target, namespace, has_ended).await
 }
 
 /// Removes what earlier lives of a run have left, which is over: nothing of this process, which goes
@@ -143,34 +143,34 @@ pub async fn remove_ended(target: &Arc<KubeTarget>, namespace: &str) -> Result<(
 ///
 /// # Errors
 /// The API server refuses.
-pub async fn remove_of_run(
+pub async fn remove_for_run(
     target: &Arc<KubeTarget>,
     namespace: &str,
     run: &str,
 ) -> Result<(), HelperPodError> {
     let label = manifest::run_label(run);
-    remove_all_that(target, namespace, |pod| is_of_run(pod, &label)).await
+    remove_matching(target, namespace, |pod| is_of_run(pod, &label)).await
 }
 
 fn is_of_run(pod: &Pod, label: &str) -> bool {
     let labels = pod.metadata.labels.as_ref();
-    labels.and_then(|labels| labels.get(manifest::RUN)) == Some(&label.to_owned())
+    labels.and_then(|labels| labels.get(manifest::RUN_LABEL)) == Some(&label.to_owned())
 }
 
-async fn remove_all_that(
+async fn remove_matching(
     target: &Arc<KubeTarget>,
     namespace: &str,
-    is_meant: impl Fn(&Pod) -> bool,
+    matches: impl Fn(&Pod) -> bool,
 ) -> Result<(), HelperPodError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let (label, value) = manifest::MANAGED;
+    let (label, value) = manifest::MANAGED_BY_LABEL;
     let params = ListParams::default().labels(&format!("{label}={value}"));
-    let listed = patiently(target, "the helper pods", || pods.list(&params)).await;
-    let listed =
-        listed.map_err(|error| HelperPodError::of_request(error, "list", "pods", namespace, ""))?;
-    for pod in listed.items.iter().filter(|pod| is_meant(pod)) {
+    let listed = with_retries(target, "the helper pods", || pods.list(&params)).await;
+    let listed = listed
+        .map_err(|error| HelperPodError::from_request(error, "list", "pods", namespace, ""))?;
+    for pod in listed.items.iter().filter(|pod| matches(pod)) {
         let name = pod.metadata.name.as_deref().unwrap_or_default();
-        if cleanup_list::is_known(namespace, name) {
+        if cleanup_list::is_registered(namespace, name) {
             continue;
         }
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
@@ -192,12 +192,12 @@ pub(super) async fn get(
     name: &str,
 ) -> Result<Option<Pod>, HelperPodError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let found = patiently(target, WHAT, || pods.get_opt(name)).await;
-    found.map_err(|error| HelperPodError::of_request(error, "get", "pods", namespace, ""))
+    let found = with_retries(target, WHAT, || pods.get_opt(name)).await;
+    found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, ""))
 }
 
 /// Whether the kubelet has not taken notice of it yet.
-pub(super) fn is_unseen(pod: &Pod) -> bool {
+pub(super) fn awaits_kubelet(pod: &Pod) -> bool {
     let status = pod.status.as_ref();
     status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())
 }
@@ -205,18 +205,22 @@ pub(super) fn is_unseen(pod: &Pod) -> bool {
 /// Removes every helper pod that this program made and that still is there, and their ConfigMaps.
 /// To be called once at the end. Returns what could not be removed: object and reason.
 pub async fn remove_all() -> Vec<(String, HelperPodError)> {
-    let live = cleanup_list::take();
-    if live.iter().any(|one| !one.answered) {
+    let entries = cleanup_list::take();
+    if entries.iter().any(|entry| !entry.answered) {
         // Stopped while it was asked for: not there yet is not the same as never made.
-        tokio::time::sleep(MADE).await;
+        tokio::time::sleep(CREATION_GRACE).await;
     }
     // All at once: none runs on while another's kubelet takes its time.
-    let ends = live.iter().map(async |one| {
-        let patience = if one.silent { SILENT } else { GONE };
-        let (namespace, name) = (&one.namespace, &one.name);
-        let removed = remove_within(patience, &one.target, namespace, name, &one.node).await;
+    let ends = entries.iter().map(async |entry| {
+        let timeout = if entry.is_kubelet_unreachable {
+            UNREACHABLE_REMOVAL_TIMEOUT
+        } else {
+            REMOVAL_TIMEOUT
+        };
+        let (namespace, name) = (&entry.namespace, &entry.name);
+        let removed = remove_within(timeout, &entry.target, namespace, name, &entry.node).await;
         let error = removed.err()?;
-        Some((format!("pod {}/{}", one.namespace, one.name), error))
+        Some((format!("pod {}/{}", entry.namespace, entry.name), error))
     });
     join_all(ends).await.into_iter().flatten().collect()
 }
@@ -241,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_never_began_or_has_ended_is_taken_away_at_once() {
+    fn only_unstarted_or_exited_pods_are_force_deleted() {
         let ended = container(&json!({ "terminated": { "exitCode": 137 } }));
         let running = container(&json!({ "running": {} }));
         let mut lost = container(&json!({ "waiting": { "reason": "ContainerCreating" } }));
@@ -274,7 +278,7 @@ mod tests {
                 true,
             ),
         ] {
-            assert_eq!(runs_nowhere(&pod(&status)), nowhere, "{status}");
+            assert_eq!(may_force_delete(&pod(&status)), nowhere, "{status}");
         }
     }
 

@@ -3,30 +3,31 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::error::is_missing_right;
+use super::error::is_rbac_denial;
 use crate::{KubeError, KubeTarget};
 
 /// Between two looks.
-pub(super) const PAUSE: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long an API server that does not answer is tried again: where etcd is stopped on one node,
 /// a load balancer sends some calls to the API server there for a moment.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a denial is retried after the user's roles have worked. The API server next to a repaired
 /// member reports itself ready before it knows the roles that were granted during its outage, because
 /// client-go waits up to a minute before it lists them again.
-const STALE_ROLES: Duration = Duration::from_secs(90);
+const STALE_ROLES_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Whether a request that was first sent at `began` should be sent again after this error.
 pub(super) fn may_retry(target: &KubeTarget, error: &KubeError, began: Instant) -> bool {
-    let is_denied = matches!(error, KubeError::Answered { code: 403, message, .. } if is_missing_right(message));
+    let is_denied =
+        matches!(error, KubeError::Answered { code: 403, message, .. } if is_rbac_denial(message));
     if is_denied && target.has_run_helper.load(Ordering::Relaxed) {
-        return began.elapsed() < STALE_ROLES;
+        return began.elapsed() < STALE_ROLES_TIMEOUT;
     }
-    error.is_passing() && began.elapsed() < PATIENCE
+    error.is_transient() && began.elapsed() < RETRY_TIMEOUT
 }
 
 /// Calls again while the API server is out of reach for a moment.
-pub async fn patiently<T, F>(
+pub async fn with_retries<T, F>(
     target: &KubeTarget,
     what: &str,
     mut call: impl FnMut() -> F,
@@ -45,6 +46,6 @@ where
                 }
             }
         }
-        tokio::time::sleep(PAUSE * 2).await;
+        tokio::time::sleep(POLL_INTERVAL * 2).await;
     }
 }

@@ -10,7 +10,7 @@ pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, 
     let mut known = BTreeMap::new();
     for variable in container.env.iter().flatten() {
         let value = match (&variable.value, &variable.value_from) {
-            (Some(value), _) => Some(expanded(value, &known)),
+            (Some(value), _) => Some(expand_variables(value, &known)),
             (None, Some(source)) => source
                 .field_ref
                 .as_ref()
@@ -38,7 +38,7 @@ fn field_of(pod: &Pod, path: &str) -> Option<String> {
 
 /// etcd's words: those of the container, or those behind `etcd` in a script that starts it, whose
 /// own assignments of `ETCD_…` then join the environment.
-pub(super) fn etcd_words(
+pub(super) fn etcd_arguments(
     container: &Container,
     environment: &mut BTreeMap<String, String>,
 ) -> Vec<String> {
@@ -48,7 +48,10 @@ pub(super) fn etcd_words(
         .iter()
         .find(|word| !word.starts_with('-') && word.contains(char::is_whitespace));
     let Some(script) = script else {
-        return all.iter().map(|word| expanded(word, environment)).collect();
+        return all
+            .iter()
+            .map(|word| expand_variables(word, environment))
+            .collect();
     };
     // Line continuations and one word after another, as far as that can be read.
     let script = script.replace("\\\n", " ");
@@ -61,7 +64,7 @@ pub(super) fn etcd_words(
             && name.starts_with("ETCD_")
             && !value.contains("$(")
         {
-            let value = expanded(value.trim_matches(['"', '\'', ';']), environment);
+            let value = expand_variables(value.trim_matches(['"', '\'', ';']), environment);
             environment.insert(name.to_owned(), value);
         }
     }
@@ -74,12 +77,12 @@ pub(super) fn etcd_words(
     words[start.unwrap_or(0)..]
         .iter()
         .take_while(|word| start.is_none() || !matches!(**word, "||" | "&&" | "|" | "&" | ";"))
-        .map(|word| expanded(word, environment))
+        .map(|word| expand_variables(word, environment))
         .collect()
 }
 
 /// `$(NAME)` as Kubernetes replaces it, `${NAME}` as a shell does; what is not known stays.
-fn expanded(text: &str, known: &BTreeMap<String, String>) -> String {
+fn expand_variables(text: &str, known: &BTreeMap<String, String>) -> String {
     let mut result = String::new();
     let mut rest = text;
     while let Some(at) = rest.find('$') {
@@ -119,19 +122,19 @@ mod tests {
     #[test]
     fn both_spellings_of_a_variable_are_replaced() {
         let known = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
-        assert_eq!(expanded("x$(A)y${A}", &known), "x1y1");
-        assert_eq!(expanded("$A $(B) ${B}$", &known), "$A $(B) ${B}$");
+        assert_eq!(expand_variables("x$(A)y${A}", &known), "x1y1");
+        assert_eq!(expand_variables("$A $(B) ${B}$", &known), "$A $(B) ${B}$");
     }
 
     #[test]
-    fn of_a_script_only_the_words_of_etcd_and_its_variables_are_read() {
+    fn only_the_etcd_command_and_variables_are_read_from_a_script() {
         let read = |script: &str| {
             let container = Container {
                 command: Some(["/bin/sh", "-c", script].map(str::to_owned).to_vec()),
                 ..Container::default()
             };
             let mut environment = BTreeMap::from([("NODE_a".to_owned(), "a".to_owned())]);
-            let words = etcd_words(&container, &mut environment);
+            let words = etcd_arguments(&container, &mut environment);
             (words, environment.remove("ETCD_NAME"))
         };
         let long = "ETCD_INITIAL_CLUSTER=$(find-them --cert=/x --data-dir=/var/lib/etcd)\n\

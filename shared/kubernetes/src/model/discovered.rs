@@ -8,12 +8,12 @@ use super::EtcdPod;
 
 /// etcd as one source found it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Discovered {
+pub struct EtcdDeployment {
     /// What it is, for a sentence: "kubeadm static pods".
     pub what: String,
     pub distribution: Option<Distribution>,
     /// How it runs.
-    pub runs: Runs,
+    pub placement: Placement,
     /// Its pods.
     pub pods: Vec<EtcdPod>,
     /// Client endpoints to ask first.
@@ -25,7 +25,7 @@ pub struct Discovered {
 /// How etcd runs, as far as it decides the ways in and what can be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Runs {
+pub enum Placement {
     /// Static pods of the control-plane nodes.
     StaticPods,
     /// Pods that a controller made (a StatefulSet, an operator).
@@ -38,13 +38,13 @@ pub enum Runs {
     Nowhere,
 }
 
-impl Discovered {
+impl EtcdDeployment {
     /// One without pods.
-    pub(crate) fn without_pods(what: impl Into<String>, runs: Runs) -> Self {
+    pub(crate) fn without_pods(what: impl Into<String>, placement: Placement) -> Self {
         Self {
             what: what.into(),
             distribution: None,
-            runs,
+            placement,
             pods: Vec::new(),
             endpoints: Vec::new(),
             notes: Vec::new(),
@@ -52,16 +52,16 @@ impl Discovered {
     }
 
     /// One of these pods, each told by its own flags or, without them, by its address.
-    pub(crate) fn of_pods(
+    pub(crate) fn from_pods(
         what: impl Into<String>,
-        runs: Runs,
+        placement: Placement,
         pods: Vec<EtcdPod>,
         port: u16,
     ) -> Self {
         let mut endpoints: Vec<Endpoint> = Vec::new();
         for pod in &pods {
-            let told = pod.endpoints(port);
-            for endpoint in told {
+            let pod_endpoints = pod.endpoints(port);
+            for endpoint in pod_endpoints {
                 if !endpoints.contains(&endpoint) {
                     endpoints.push(endpoint);
                 }
@@ -70,7 +70,7 @@ impl Discovered {
         Self {
             what: what.into(),
             distribution: None,
-            runs,
+            placement,
             pods,
             endpoints,
             notes: Vec::new(),
@@ -78,7 +78,7 @@ impl Discovered {
     }
 
     /// The same with a word.
-    pub(crate) fn noted(mut self, note: impl Into<String>) -> Self {
+    pub(crate) fn with_note(mut self, note: impl Into<String>) -> Self {
         self.notes.push(note.into());
         self
     }

@@ -9,8 +9,8 @@ pub(crate) mod objects;
 pub(crate) mod pod;
 mod pod_yaml;
 
-pub use discovered::{Discovered, Runs};
-pub(crate) use nodes::{host_addresses, node_facts};
+pub use discovered::{EtcdDeployment, Placement};
+pub(crate) use nodes::{host_addresses, node_observation};
 pub(crate) use objects::ApiObjects;
 pub use pod::{EtcdPod, etcd_pod};
 pub use pod_yaml::pod_from_yaml;

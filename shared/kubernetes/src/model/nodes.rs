@@ -4,7 +4,7 @@ use diagnosis::model::{NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
 /// The facts of one Node object.
-pub(crate) fn node_facts(node: &Node) -> NodeObservation {
+pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     let status = node.status.as_ref();
     let conditions = status
         .and_then(|s| s.conditions.as_deref())

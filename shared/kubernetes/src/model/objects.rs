@@ -50,8 +50,11 @@ impl ApiObjects {
     }
 
     /// Whether any kubelet's version holds this, such as "+k3s".
-    pub(crate) fn any_kubelet(&self, part: &str) -> bool {
-        self.nodes.iter().any(|node| kubelet(node).contains(part)) || self.version.contains(part)
+    pub(crate) fn any_version_contains(&self, part: &str) -> bool {
+        self.nodes
+            .iter()
+            .any(|node| kubelet_version(node).contains(part))
+            || self.version.contains(part)
     }
 }
 
@@ -68,7 +71,7 @@ pub(crate) fn node_label<'a>(node: &'a Node, label: &str) -> Option<&'a str> {
 }
 
 /// The version that a node's kubelet says it is.
-pub(crate) fn kubelet(node: &Node) -> &str {
+pub(crate) fn kubelet_version(node: &Node) -> &str {
     let info = node.status.as_ref().and_then(|s| s.node_info.as_ref());
     info.map_or("", |info| info.kubelet_version.as_str())
 }

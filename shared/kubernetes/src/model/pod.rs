@@ -6,7 +6,7 @@ use diagnosis::model::{
     EtcdConfig, PodFacts, Probe, ProcessKind, ProcessObservation, ProcessState, Termination,
 };
 use etcd_api::config::{certificate_paths, endpoints_of};
-use etcd_api::{Endpoint, is_unspecific};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -87,7 +87,7 @@ impl EtcdPod {
         let mut hosts: Vec<String> = urls
             .filter_map(|url| Endpoint::parse(url, true).ok())
             .map(|endpoint| endpoint.host)
-            .filter(|host| !is_unspecific(host))
+            .filter(|host| !is_loopback_or_wildcard(host))
             .collect();
         hosts.extend(self.host_address.clone());
         hosts.extend(self.pod_address.clone());
@@ -97,7 +97,7 @@ impl EtcdPod {
     }
 
     /// Whether the container runs now, so that something can be executed in it.
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.process.state == ProcessState::Running
     }
 }
@@ -117,7 +117,7 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
 pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container);
-    let words = command_line::etcd_words(container, &mut environment);
+    let words = command_line::etcd_arguments(container, &mut environment);
     let pairs: Vec<String> = environment
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
@@ -133,7 +133,7 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let annotations = pod.metadata.annotations.as_ref();
     let name = pod.metadata.name.clone().unwrap_or_default();
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
-    let last = own.and_then(last_end);
+    let last = own.and_then(last_termination);
     let (state, state_text) = state_of(pod, own);
     let waiting = own
         .and_then(|s| s.state.as_ref())
@@ -203,7 +203,7 @@ fn runs_etcd(container: &Container) -> bool {
 }
 
 /// How its last run ended: now, or before the present one.
-fn last_end(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+fn last_termination(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let ended_now = status.state.as_ref().and_then(|s| s.terminated.as_ref());
     ended_now.or_else(|| status.last_state.as_ref()?.terminated.as_ref())
 }

@@ -16,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_is_read_and_what_is_none_is_not() {
+    fn only_a_pod_manifest_is_parsed() {
         let text = "kind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  - name: etcd\n";
         let pod = pod_from_yaml(text).unwrap();
         assert_eq!(pod.metadata.name.as_deref(), Some("etcd"));

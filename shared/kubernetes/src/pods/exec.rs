@@ -38,7 +38,7 @@ impl ExecOutput {
 }
 
 /// A program that runs in a container of a pod.
-pub struct Execution<'a> {
+pub struct ContainerRef<'a> {
     /// Namespace.
     pub namespace: &'a str,
     /// Pod.
@@ -47,7 +47,7 @@ pub struct Execution<'a> {
     pub container: &'a str,
 }
 
-impl Execution<'_> {
+impl ContainerRef<'_> {
     fn what(&self) -> String {
         format!("an exec in pod {}/{}", self.namespace, self.pod)
     }
@@ -68,14 +68,14 @@ impl Execution<'_> {
     }
 
     /// Waits for the exit code and the message that end the exec.
-    async fn ended(
+    async fn exit_status(
         &self,
         target: &KubeTarget,
         status: Option<impl Future<Output = Option<Status>>>,
     ) -> Result<(Option<i32>, String), KubeError> {
         let status = OptionFuture::from(status).await.flatten();
         let (code, message) = outcome(status.as_ref());
-        if code.is_none() && is_undialled(&message) {
+        if code.is_none() && is_kubelet_unreachable(&message) {
             // This is how older API servers report it.
             return Err(KubeError::Answered {
                 server: target.server.clone(),
@@ -91,13 +91,13 @@ impl Execution<'_> {
 
 async fn start(
     target: &KubeTarget,
-    at: &Execution<'_>,
-    words: &[&str],
+    container: &ContainerRef<'_>,
+    command: &[&str],
     stdin: bool,
 ) -> Result<AttachedProcess, KubeError> {
-    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), at.namespace);
+    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), container.namespace);
     let params = AttachParams::default()
-        .container(at.container)
+        .container(container.container)
         .stdin(stdin)
         .stdout(true)
         .stderr(true)
@@ -105,9 +105,9 @@ async fn start(
         .max_stdin_buf_size(BUFFER_BYTES)
         .max_stdout_buf_size(BUFFER_BYTES)
         .max_stderr_buf_size(BUFFER_BYTES);
-    pods.exec(at.pod, words.iter().copied(), &params)
+    pods.exec(container.pod, command.iter().copied(), &params)
         .await
-        .map_err(|error| KubeError::from_request(&target.server, &at.what(), &error))
+        .map_err(|error| KubeError::from_request(&target.server, &container.what(), &error))
 }
 
 /// Starts the node helper with the command line `words`, which must make it an agent.
@@ -116,12 +116,12 @@ async fn start(
 /// The API server or the kubelet refuses, or the helper does not start within the deadline.
 pub async fn exec_agent(
     target: &KubeTarget,
-    at: &Execution<'_>,
-    words: &[&str],
+    container: &ContainerRef<'_>,
+    command: &[&str],
     deadline: Duration,
 ) -> Result<Arc<dyn Machine>, KubeError> {
     let connect = async {
-        let mut process = start(target, at, words, true).await?;
+        let mut process = start(target, container, command, true).await?;
         let status = process.take_status();
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
         // Dropping the process closes the exec, so this task owns it until either side is done.
@@ -134,17 +134,20 @@ pub async fn exec_agent(
             }
         });
         let (stdout, stdin) = tokio::io::split(near);
-        let name = format!("pod {}/{}", at.namespace, at.pod);
+        let name = format!("pod {}/{}", container.namespace, container.pod);
         match over_agent(name, stdout, stdin).await {
             Ok(machine) => Ok(machine),
             Err(error) => Err(KubeError::Other {
                 server: target.server.clone(),
-                what: at.what(),
-                why: format!("{error}: {}", at.ended(target, status).await?.1),
+                what: container.what(),
+                why: format!(
+                    "{error}: {}",
+                    container.exit_status(target, status).await?.1
+                ),
             }),
         }
     };
-    at.within(target, deadline, connect).await
+    container.within(target, deadline, connect).await
 }
 
 /// Runs a program to its end, without input.
@@ -153,12 +156,12 @@ pub async fn exec_agent(
 /// The API server or the kubelet refuses, or the program does not end within the deadline.
 pub async fn exec(
     target: &KubeTarget,
-    at: &Execution<'_>,
-    words: &[&str],
+    container: &ContainerRef<'_>,
+    command: &[&str],
     deadline: Duration,
 ) -> Result<ExecOutput, KubeError> {
     let run = async {
-        let mut process = start(target, at, words, false).await?;
+        let mut process = start(target, container, command, false).await?;
         let status = process.take_status();
         let (stdout, stderr) = (process.stdout(), process.stderr());
         let read_out = async {
@@ -176,7 +179,7 @@ pub async fn exec(
             String::from_utf8_lossy(&bytes).into_owned()
         };
         let (stdout, stderr) = tokio::join!(read_out, read_err);
-        let (code, message) = at.ended(target, status).await?;
+        let (code, message) = container.exit_status(target, status).await?;
         Ok(ExecOutput {
             stdout,
             stderr,
@@ -184,12 +187,12 @@ pub async fn exec(
             message,
         })
     };
-    at.within(target, deadline, run).await
+    container.within(target, deadline, run).await
 }
 
 /// Whether the API server did not reach the kubelet, so that nothing was run. From 1.30 on it takes the
 /// connection first and says so in its stream (kubernetes apimachinery/pkg/util/httpstream/wsstream).
-fn is_undialled(message: &str) -> bool {
+fn is_kubelet_unreachable(message: &str) -> bool {
     message.contains("error sending request")
         && (message.contains("dial tcp") || message.contains("No agent available"))
 }
@@ -220,20 +223,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kubelet_that_is_away_is_told_from_a_program_that_ended() {
-        assert!(is_undialled(
+    fn only_a_dial_error_means_an_unreachable_kubelet() {
+        assert!(is_kubelet_unreachable(
             "Internal error occurred: error sending request: Post \"https://10.0.0.2:10250/exec/x\": dial \
              tcp 10.0.0.2:10250: connect: connection refused"
         ));
         // That one may have run.
-        assert!(!is_undialled(
+        assert!(!is_kubelet_unreachable(
             "Internal error occurred: error sending request: EOF"
         ));
-        assert!(!is_undialled("command terminated with non-zero exit code"));
+        assert!(!is_kubelet_unreachable(
+            "command terminated with non-zero exit code"
+        ));
     }
 
     #[test]
-    fn exit_codes_are_told_from_programs_that_never_ran() {
+    fn a_command_that_never_ran_has_no_exit_code() {
         let read = |value| outcome(Some(&serde_json::from_value::<Status>(value).unwrap()));
         assert_eq!(read(json!({"status": "Success"})), (Some(0), String::new()));
         let ended = json!({"status": "Failure", "reason": "NonZeroExitCode",

@@ -7,7 +7,7 @@ use kube::Api;
 use kube::api::LogParams;
 use tokio::time::timeout;
 
-use super::exec::Execution;
+use super::exec::ContainerRef;
 use crate::{KubeError, KubeTarget};
 
 /// The last lines of a container's log; with `previous` those of its life before.
@@ -16,20 +16,20 @@ use crate::{KubeError, KubeTarget};
 /// The API server or the kubelet refuses, or does not answer within the deadline.
 pub async fn log_tail(
     target: &KubeTarget,
-    at: &Execution<'_>,
+    container: &ContainerRef<'_>,
     lines: u32,
     previous: bool,
     deadline: Duration,
 ) -> Result<Vec<String>, KubeError> {
-    let what = format!("the log of pod {}/{}", at.namespace, at.pod);
-    let pods: Api<Pod> = Api::namespaced(target.client.clone(), at.namespace);
+    let what = format!("the log of pod {}/{}", container.namespace, container.pod);
+    let pods: Api<Pod> = Api::namespaced(target.client.clone(), container.namespace);
     let params = LogParams {
-        container: Some(at.container.to_owned()),
+        container: Some(container.container.to_owned()),
         tail_lines: Some(i64::from(lines)),
         previous,
         ..LogParams::default()
     };
-    let answer = timeout(deadline, pods.logs(at.pod, &params)).await;
+    let answer = timeout(deadline, pods.logs(container.pod, &params)).await;
     match answer {
         Ok(Ok(text)) => Ok(text.lines().map(str::to_owned).collect()),
         Ok(Err(error)) => Err(KubeError::from_request(&target.server, &what, &error)),
@@ -48,13 +48,13 @@ pub async fn log_tail(
 /// Neither can be read.
 pub async fn log_with_previous(
     target: &KubeTarget,
-    at: &Execution<'_>,
+    container: &ContainerRef<'_>,
     lines: u32,
     deadline: Duration,
 ) -> Result<Vec<String>, KubeError> {
     let (before, now) = tokio::join!(
-        log_tail(target, at, lines, true, deadline),
-        log_tail(target, at, lines, false, deadline)
+        log_tail(target, container, lines, true, deadline),
+        log_tail(target, container, lines, false, deadline)
     );
     match (before, now) {
         // Between two lives both are the same one.

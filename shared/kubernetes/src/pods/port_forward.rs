@@ -60,11 +60,11 @@ impl Drop for Forwarded {
 
 impl Forwarded {
     fn failure(&mut self, cx: &mut Context<'_>) -> Option<io::Error> {
-        let Poll::Ready(said) = self.error.as_mut()?.as_mut().poll(cx) else {
+        let Poll::Ready(message) = self.error.as_mut()?.as_mut().poll(cx) else {
             return None;
         };
         self.error = None;
-        said.map(|text| as_io_error(&text))
+        message.map(|text| as_io_error(&text))
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
-use cluster::access::kubernetes_selection;
+use cluster::access::kube_options;
 use diagnosis::model::{
     AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
 };
@@ -17,7 +17,7 @@ use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
 use kubernetes::KubeTarget;
-use kubernetes::helper_pod::{patiently, remove_ended};
+use kubernetes::helper_pod::{remove_ended, with_retries};
 
 use super::machine_watch::MachinePod;
 use super::manifest::Manifest;
@@ -62,7 +62,7 @@ impl NodeKind for StaticPod {
         }
         let node =
             node_of(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
-        let target = KubeTarget::load(&kubernetes_selection(request.settings)).await?;
+        let target = KubeTarget::load(&kube_options(request.settings)).await?;
         let seen = request.observation.kubernetes.as_ref();
         if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
             // Two clusters can have the same node names and addresses.
@@ -152,7 +152,7 @@ async fn ready_node(
     let nodes: Api<Node> = Api::all(target.client.clone());
     let mut retry = Retry::for_seconds(JUST_STARTED_SECONDS);
     loop {
-        let object = patiently(target, "the node", || nodes.get(&node.name)).await?;
+        let object = with_retries(target, "the node", || nodes.get(&node.name)).await?;
         let status = object.status.unwrap_or_default();
         let mut conditions = status.conditions.iter().flatten();
         let ready = conditions.find(|condition| condition.type_ == "Ready");

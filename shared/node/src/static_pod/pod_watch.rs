@@ -9,8 +9,8 @@ use base::error::ShownError;
 use diagnosis::model::NodeObservation;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
-use kubernetes::helper_pod::{patiently, remove_of_run};
-use kubernetes::pods::{Execution, log_with_previous};
+use kubernetes::helper_pod::{remove_for_run, with_retries};
+use kubernetes::pods::{ContainerRef, log_with_previous};
 use kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 
 use super::own_api_server::{self, ApiServers};
@@ -73,7 +73,7 @@ pub struct MirrorPod {
 impl MirrorPod {
     pub async fn get(&self) -> Result<Option<Pod>, KubeError> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
-        patiently(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
+        with_retries(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
     }
 }
 
@@ -88,7 +88,7 @@ impl PodWatch for MirrorPod {
         let Some(pod) = self.pod().await? else {
             return Ok(Vec::new());
         };
-        let at = Execution {
+        let at = ContainerRef {
             namespace: &pod.namespace,
             pod: &pod.name,
             container: &pod.container,
@@ -110,7 +110,7 @@ impl PodWatch for MirrorPod {
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);
-        let pod = patiently(&self.target, "the API server pod", || pods.get(&name)).await;
+        let pod = with_retries(&self.target, "the API server pod", || pods.get(&name)).await;
         let status = pod
             .map_err(|error| error.to_string())?
             .status
@@ -124,7 +124,7 @@ impl PodWatch for MirrorPod {
             return Err(format!("pod {name} is not ready"));
         }
         let nodes: Api<Node> = Api::all(self.target.client.clone());
-        let node = patiently(&self.target, "the node", || nodes.get(&self.node.name)).await;
+        let node = with_retries(&self.target, "the node", || nodes.get(&self.node.name)).await;
         node_readiness(&node.map_err(|error| error.to_string())?)
     }
 
@@ -135,7 +135,7 @@ impl PodWatch for MirrorPod {
     async fn remove_helper_pods(&self) {
         let run = self.run.borrow().clone();
         // After a failure the pods exit at their deadline, and a later run removes them.
-        let _ = remove_of_run(&self.target, &self.namespace, &run).await;
+        let _ = remove_for_run(&self.target, &self.namespace, &run).await;
     }
 }
 

@@ -178,7 +178,7 @@ impl HelperRunner for PodRunner {
             Ok(pod) => {
                 // The pod outlives this process, and a later one finds it by name.
                 pod.keep();
-                Ok(pod.first_words().await?)
+                Ok(pod.first_outcomes().await?)
             }
             // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
             Err(HelperPodError::Ended { .. }) => {

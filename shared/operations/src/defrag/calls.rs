@@ -6,7 +6,7 @@
 //! kubeconfig and an image that has no shell, etcdctl is then the only way to the members.
 
 use base::error::ShownError;
-use cluster::access::api::etcdctl::PodAsker;
+use cluster::access::api::etcdctl::PodEtcdctl;
 use diagnosis::model::{Alarm, MemberId};
 use engine::lock::key::KEY;
 use engine::{Context, Failure};
@@ -20,7 +20,7 @@ pub(super) struct Calls<'a> {
 
 enum Route {
     Client(Box<EtcdClient>),
-    Etcdctl(PodAsker, Endpoint),
+    Etcdctl(PodEtcdctl, Endpoint),
 }
 
 impl<'a> Calls<'a> {

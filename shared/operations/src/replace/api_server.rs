@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::retry::Retry;
 use base::stop_flag::StopFlag;
-use cluster::access::kubernetes_selection;
+use cluster::access::kube_options;
 use engine::Cluster;
 use kubernetes::{KubeTarget, is_ready};
 
@@ -20,7 +20,7 @@ pub(crate) async fn readiness(
     stop: &StopFlag,
 ) -> Option<Result<String, String>> {
     let server = cluster.api_server()?;
-    let target = match KubeTarget::load(&kubernetes_selection(cluster.settings())).await {
+    let target = match KubeTarget::load(&kube_options(cluster.settings())).await {
         Ok(target) => target,
         Err(error) => return Some(Err(error.to_string())),
     };
@@ -29,7 +29,7 @@ pub(crate) async fn readiness(
         let Err(error) = is_ready(&target).await else {
             return Some(Ok(format!("the API server {server} is ready")));
         };
-        if stop.is_set() || !error.is_passing() || !retry.again() {
+        if stop.is_set() || !error.is_transient() || !retry.again() {
             return Some(Err(describe(&server, &error.to_string())));
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

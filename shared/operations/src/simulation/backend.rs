@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use cluster::access::{self, Access, Arrival, Settings};
+use cluster::access::{self, Access, Settings, SourceResult};
 use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
 use engine::journal::JOURNAL;
 use engine::{Backend, Environment, Options};
@@ -162,7 +162,7 @@ impl Backend for Simulator {
                 },
                 ..diagnosis::testing::process(node.number)
             };
-            sender.send(Arrival::Found(process)).unwrap();
+            sender.send(SourceResult::Found(process)).unwrap();
         }
         let endpoint =
             |node: &super::world::Node| Endpoint::parse(&node.client_url(), false).unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubernetes::pods::{Execution, exec};
+use kubernetes::pods::{ContainerRef, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
 
@@ -13,7 +13,7 @@ const END: &str = "end-of-file\n";
 
 /// Why the certificates did not come out of a pod.
 #[derive(Debug)]
-pub enum Unread {
+pub enum ReadError {
     /// There is no shell in the image, so nothing can be read.
     NoShell,
     /// The exec failed for another reason, for example because the container has exited.
@@ -32,39 +32,39 @@ pub async fn read(
     target: &KubeTarget,
     pod: &EtcdPod,
     deadline: Duration,
-) -> Result<TlsMaterial, Unread> {
-    let at = Execution {
+) -> Result<TlsMaterial, ReadError> {
+    let at = ContainerRef {
         namespace: &pod.namespace,
         pod: &pod.name,
         container: &pod.container,
     };
     let mut has_shell = false;
     for files in pod.certificate_paths() {
-        let mut words = vec!["sh", "-c", SCRIPT, "sh"];
-        words.extend(files.iter().map(String::as_str));
-        let output = exec(target, &at, &words, deadline)
+        let mut command = vec!["sh", "-c", SCRIPT, "sh"];
+        command.extend(files.iter().map(String::as_str));
+        let output = exec(target, &at, &command, deadline)
             .await
-            .map_err(Unread::Refused)?;
+            .map_err(ReadError::Refused)?;
         if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {
-            return Err(Unread::NoShell);
+            return Err(ReadError::NoShell);
         }
         if output.code.is_none() {
-            return Err(Unread::NotRun(output.message));
+            return Err(ReadError::NotRun(output.message));
         }
         has_shell = true;
-        if let Some(tls) = material(&output.stdout, &files, pod) {
+        if let Some(tls) = parse_output(&output.stdout, &files, pod) {
             return Ok(tls);
         }
     }
     Err(if has_shell {
-        Unread::NoFiles
+        ReadError::NoFiles
     } else {
-        Unread::NoShell
+        ReadError::NoShell
     })
 }
 
 /// The three files of the script's output; nothing where one is missing or is no PEM.
-fn material(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
+fn parse_output(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
     let text = std::str::from_utf8(stdout).ok()?;
     let parts: Vec<&str> = text.split(END).collect();
     let [ca, cert, key, ""] = parts[..] else {
@@ -92,9 +92,9 @@ mod tests {
 
     #[test]
     fn the_script_prints_files_in_any_shell_without_any_program() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::write(&path, text).unwrap();
             path
         };

@@ -6,8 +6,8 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
 use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use kubernetes::model::Discovered;
-use kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
+use kubernetes::model::EtcdDeployment;
+use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
 use machine::Machine;
 use net::{Pem, TlsMaterial};
 use tokio::time::timeout;
@@ -16,7 +16,7 @@ use crate::access::Settings;
 use crate::access::source::machine::manifest_folder;
 
 /// A helper that nobody removes ends itself after this long.
-const LIFE_SECONDS: u64 = 900;
+const POD_DEADLINE_SECONDS: u64 = 900;
 /// The time for starting the helper, and for reading a few small files with it.
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The kubelet's `staticPodPath` as kubeadm sets it.
@@ -25,23 +25,23 @@ const MANIFESTS: &str = "/etc/kubernetes/manifests";
 const NAMESPACE: &str = "kube-system";
 
 /// Where k3s keeps a client's certificate for its embedded etcd: CA, certificate, key.
-const K3S: [&str; 3] = [
+const K3S_CLIENT_FILES: [&str; 3] = [
     "/var/lib/rancher/k3s/server/tls/etcd/server-ca.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.key",
 ];
 
 /// Client certificate files on a node that carries etcd, best first.
-fn files_on(etcd: &Discovered, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
+fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
     let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
     if etcd.distribution == Some(Distribution::K3s) {
-        files.push(K3S.map(str::to_owned));
+        files.push(K3S_CLIENT_FILES.map(str::to_owned));
     }
     files
 }
 
 /// The folders of those files; one inside another is mounted with it.
-fn folders_of(files: &[[String; 3]]) -> Vec<String> {
+fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
     let mut folders: Vec<String> = files
         .iter()
         .flatten()
@@ -60,7 +60,7 @@ fn folders_of(files: &[[String; 3]]) -> Vec<String> {
 }
 
 /// A helper on a node.
-pub struct OnNode {
+pub struct NodeHelper {
     /// The pod.
     pub pod: HelperPod,
     /// Its node.
@@ -79,11 +79,11 @@ pub struct OnNode {
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &KubernetesFound,
+    found: &ApiDiscovery,
     given: &TlsMaterial,
-) -> Result<OnNode, ShownError> {
+) -> Result<NodeHelper, ShownError> {
     let etcd = &found.etcd;
-    let node = chosen_node(&found.observation.nodes, etcd).ok_or_else(|| {
+    let node = choose_node(&found.observation.nodes, etcd).ok_or_else(|| {
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .hinted("see `kubectl get nodes`")
     })?;
@@ -100,9 +100,9 @@ pub async fn open(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
-    let files = files_on(etcd, pod);
+    let files = certificate_files(etcd, pod);
     let mut folders = match given.cert {
-        None => folders_of(&files),
+        None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
     let has_manifests = found.observation.etcd.as_ref().is_some_and(|place| {
@@ -128,11 +128,11 @@ pub async fn open(
         own_directories: Vec::new(),
         files: Vec::new(),
         sees_processes: false,
-        deadline_seconds: Some(LIFE_SECONDS),
+        deadline_seconds: Some(POD_DEADLINE_SECONDS),
     };
     let helper = match HelperPod::start(target, &spec, &program).await {
         // Where the pod's own paths are not the node's: connections can be made all the same.
-        Err(HelperPodError::NoFolder { .. }) => {
+        Err(HelperPodError::MissingPath { .. }) => {
             spec.folders.clear();
             HelperPod::start(target, &spec, &program).await?
         }
@@ -141,7 +141,11 @@ pub async fn open(
     let machine = helper.machine(&["agent"], DEADLINE).await?;
     let mut tls = given.clone();
     if tls.cert.is_none() {
-        let read = timeout(DEADLINE, material(machine.as_ref(), &files, &node.name)).await;
+        let read = timeout(
+            DEADLINE,
+            read_certificates(machine.as_ref(), &files, &node.name),
+        )
+        .await;
         let read = read.ok().filter(|_| machine.check_connection().is_ok());
         let node = node.name.clone();
         if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
@@ -159,7 +163,7 @@ pub async fn open(
         folder.node = Some(node.name.clone());
         manifests = Some(folder);
     }
-    Ok(OnNode {
+    Ok(NodeHelper {
         pod: helper,
         node: node.name.clone(),
         tls,
@@ -178,14 +182,17 @@ fn run_id() -> String {
 }
 
 /// The node to work from: ready, and best one whose etcd pod runs.
-fn chosen_node<'a>(nodes: &'a [NodeObservation], etcd: &Discovered) -> Option<&'a NodeObservation> {
+fn choose_node<'a>(
+    nodes: &'a [NodeObservation],
+    etcd: &EtcdDeployment,
+) -> Option<&'a NodeObservation> {
     let ready = || nodes.iter().filter(|node| node.ready == Some(true));
-    let has_living_pod = |node: &&NodeObservation| {
+    let has_running_pod = |node: &&NodeObservation| {
         etcd.pods
             .iter()
-            .any(|pod| pod.runs() && pod.node.as_ref() == Some(&node.name))
+            .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
     };
-    ready().find(has_living_pod).or_else(|| ready().next())
+    ready().find(has_running_pod).or_else(|| ready().next())
 }
 
 fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
@@ -197,7 +204,11 @@ fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec
 }
 
 /// The first set of CA, certificate and key that can be read completely.
-async fn material(machine: &dyn Machine, files: &[[String; 3]], node: &str) -> Option<[Pem; 3]> {
+async fn read_certificates(
+    machine: &dyn Machine,
+    files: &[[String; 3]],
+    node: &str,
+) -> Option<[Pem; 3]> {
     for [ca, cert, key] in files {
         let read = |path| async move {
             let text = machine.read_text(path).await?.into_bytes();

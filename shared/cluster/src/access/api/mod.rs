@@ -12,4 +12,4 @@ mod streams;
 
 pub use streams::PodStreams;
 
-pub(super) use open::{ApiWay, open};
+pub(super) use open::{ApiAccess, open};

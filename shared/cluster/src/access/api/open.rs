@@ -8,18 +8,18 @@ use diagnosis::model::{Distribution, ManifestFolder, Via};
 use etcd_api::StreamFactory;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use kubernetes::model::{Discovered, Runs};
-use kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
+use kubernetes::model::{EtcdDeployment, Placement};
+use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
 use net::TlsMaterial;
 
-use super::certificates::{self, Unread};
-use super::etcdctl::PodAsker;
+use super::certificates::{self, ReadError};
+use super::etcdctl::PodEtcdctl;
 use super::{PodStreams, helper, reach};
 use crate::access::Settings;
 use crate::access::nodes::client_certificate;
 
 /// How the members are reached where only the Kubernetes API told of them.
-pub struct ApiWay {
+pub struct ApiAccess {
     /// The way.
     pub via: Via,
     /// Certificates.
@@ -27,18 +27,18 @@ pub struct ApiWay {
     /// Streams other than plain TCP.
     pub streams: Option<Arc<dyn StreamFactory>>,
     /// etcdctl in the pods instead of connections.
-    pub etcdctl: Option<PodAsker>,
+    pub etcdctl: Option<PodEtcdctl>,
     /// The kubelets' manifest folders that could be read.
     pub manifest_folders: Vec<ManifestFolder>,
     /// Things that deserve a word.
     pub notes: Vec<String>,
 }
 
-impl ApiWay {
+impl ApiAccess {
     /// Plain connections with these certificates.
-    pub fn straight(tls: TlsMaterial, settings: &Settings) -> Self {
+    pub fn direct(tls: TlsMaterial, settings: &Settings) -> Self {
         let has_certificate = tls.cert.is_some();
-        let way = Self {
+        let access = Self {
             via: Via::Api,
             tls,
             streams: None,
@@ -46,7 +46,7 @@ impl ApiWay {
             manifest_folders: Vec::new(),
             notes: Vec::new(),
         };
-        noted_if_bare(way, settings, has_certificate)
+        note_missing_certificate(access, settings, has_certificate)
     }
 }
 
@@ -58,18 +58,18 @@ impl ApiWay {
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &KubernetesFound,
+    found: &ApiDiscovery,
     given: TlsMaterial,
-) -> Result<ApiWay, ShownError> {
+) -> Result<ApiAccess, ShownError> {
     let etcd = &found.etcd;
     if settings.via == Some(Via::ApiHelper) {
-        return by_helper(settings, target, found, given).await;
+        return with_helper_pod(settings, target, found, given).await;
     }
     let forced = settings.via.filter(|via| *via != Via::Api);
     if forced.is_some() && etcd.pods.is_empty() {
         return Err(no_pods(settings.via, etcd));
     }
-    let mut way = ApiWay {
+    let mut access = ApiAccess {
         via: Via::Api,
         tls: given,
         streams: None,
@@ -78,83 +78,87 @@ pub async fn open(
         notes: Vec::new(),
     };
     if settings.via == Some(Via::ApiExec) {
-        return with_etcdctl(settings, target, etcd, way);
+        return with_etcdctl(settings, target, etcd, access);
     }
     let plain = etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
-    let mut has_certificate = way.tls.cert.is_some() || plain;
-    let mut unread = None;
-    if !has_certificate && etcd.runs != Runs::External {
-        match out_of_a_pod(settings, target, &etcd.pods).await {
+    let mut has_certificate = access.tls.cert.is_some() || plain;
+    let mut read_error = None;
+    if !has_certificate && etcd.placement != Placement::External {
+        match read_certificate(settings, target, &etcd.pods).await {
             Ok((tls, pod)) => {
-                way.tls.ca = way.tls.ca.or(tls.ca);
-                way.tls.cert = tls.cert;
-                way.tls.key = tls.key;
-                way.notes.push(format!(
+                access.tls.ca = access.tls.ca.or(tls.ca);
+                access.tls.cert = tls.cert;
+                access.tls.key = tls.key;
+                access.notes.push(format!(
                     "client certificate read from pod {}/{} into memory",
                     pod.namespace, pod.name
                 ));
                 has_certificate = true;
             }
-            Err(why) => unread = Some(why),
+            Err(why) => read_error = Some(why),
         }
     }
     match settings.via {
-        Some(Via::Api) => return Ok(noted_if_bare(way, settings, has_certificate)),
+        Some(Via::Api) => return Ok(note_missing_certificate(access, settings, has_certificate)),
         Some(Via::ApiPortforward) if !has_certificate => {
             return Err(ShownError::unknown(
                 "no client certificate for etcd was given, and none could be read from its pods",
             )
-            .caused_by(unread.unwrap_or_default())
+            .caused_by(read_error.unwrap_or_default())
             .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
         }
-        Some(Via::ApiPortforward) => return Ok(through_pods(way, target, found)),
+        Some(Via::ApiPortforward) => return Ok(with_port_forward(access, target, found)),
         _ => {}
     }
     if has_certificate {
         if etcd.pods.is_empty()
-            || reach::straight(&etcd.endpoints, &way.tls, settings.dial_timeout).await?
+            || reach::is_reachable(&etcd.endpoints, &access.tls, settings.dial_timeout).await?
         {
-            return Ok(way);
+            return Ok(access);
         }
-        return Ok(through_pods(way, target, found));
+        return Ok(with_port_forward(access, target, found));
     }
-    if etcd.pods.iter().any(EtcdPod::runs) && settings.login.is_none() {
-        way.notes.extend(unread);
-        return with_etcdctl(settings, target, etcd, way);
+    if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
+        access.notes.extend(read_error);
+        return with_etcdctl(settings, target, etcd, access);
     }
-    way.notes.extend(unread);
-    let mut way = noted_if_bare(way, settings, false);
+    access.notes.extend(read_error);
+    let mut access = note_missing_certificate(access, settings, false);
     if etcd.distribution == Some(Distribution::K3s) {
         // Its etcd is a part of k3s itself: no pod has it, and no engine.
-        way.notes.pop();
-        way.notes.push(
+        access.notes.pop();
+        access.notes.push(
             "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` on one, or \
              read them through the API with `--via api-helper --helper-image IMAGE`"
                 .to_owned(),
         );
     }
-    Ok(way)
+    Ok(access)
 }
 
-fn through_pods(mut way: ApiWay, target: &Arc<KubeTarget>, found: &KubernetesFound) -> ApiWay {
-    way.via = Via::ApiPortforward;
+fn with_port_forward(
+    mut access: ApiAccess,
+    target: &Arc<KubeTarget>,
+    found: &ApiDiscovery,
+) -> ApiAccess {
+    access.via = Via::ApiPortforward;
     let streams = PodStreams::new(Arc::clone(target), &found.etcd.pods);
-    way.streams = Some(Arc::new(streams.with_nodes(&found.observation)));
-    way
+    access.streams = Some(Arc::new(streams.with_nodes(&found.observation)));
+    access
 }
 
-async fn by_helper(
+async fn with_helper_pod(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &KubernetesFound,
+    found: &ApiDiscovery,
     given: TlsMaterial,
-) -> Result<ApiWay, ShownError> {
+) -> Result<ApiAccess, ShownError> {
     let helper = helper::open(settings, target, found, &given).await?;
     let has_certificate = helper.tls.cert.is_some();
     let streams = PodStreams::new(Arc::clone(target), &found.etcd.pods);
     let streams = streams.with_nodes(&found.observation);
-    let streams = streams.or_by(helper.pod);
-    let mut way = ApiWay {
+    let streams = streams.with_helper(helper.pod);
+    let mut access = ApiAccess {
         via: Via::ApiHelper,
         tls: helper.tls,
         streams: Some(Arc::new(streams)),
@@ -165,16 +169,16 @@ async fn by_helper(
             helper.node
         )],
     };
-    way = noted_if_bare(way, settings, has_certificate);
-    Ok(way)
+    access = note_missing_certificate(access, settings, has_certificate);
+    Ok(access)
 }
 
 fn with_etcdctl(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    etcd: &Discovered,
-    mut way: ApiWay,
-) -> Result<ApiWay, ShownError> {
+    etcd: &EtcdDeployment,
+    mut access: ApiAccess,
+) -> Result<ApiAccess, ShownError> {
     if settings.login.is_some() {
         // The words of an exec stand in the API server's audit log.
         return Err(ShownError::usage(
@@ -182,42 +186,46 @@ fn with_etcdctl(
         )
         .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-portforward`"));
     }
-    way.via = Via::ApiExec;
-    way.etcdctl = Some(PodAsker::new(
+    access.via = Via::ApiExec;
+    access.etcdctl = Some(PodEtcdctl::new(
         Arc::clone(target),
         &etcd.pods,
         settings.dial_timeout,
         settings.command_timeout,
     ));
-    Ok(way)
+    Ok(access)
 }
 
 /// Without a certificate nothing secret is sent, and the server's own word on what is missing is
 /// worth more than a complaint about a CA that nobody gave.
-fn noted_if_bare(mut way: ApiWay, settings: &Settings, has_certificate: bool) -> ApiWay {
+fn note_missing_certificate(
+    mut access: ApiAccess,
+    settings: &Settings,
+    has_certificate: bool,
+) -> ApiAccess {
     if !has_certificate {
-        way.tls.insecure |= way.tls.ca.is_none() && settings.login.is_none();
-        way.notes.push(
+        access.tls.insecure |= access.tls.ca.is_none() && settings.login.is_none();
+        access.notes.push(
             "no client certificate for etcd was given or found. Use --ssh USER@{address}, pass --cacert, --cert \
              and --key, or run this command on a control-plane node with `--via local`. If Docker runs \
              etcd, --docker-host ssh://root@{address} also works"
                 .to_owned(),
         );
     }
-    way
+    access
 }
 
 /// Reads a client certificate from the pods, or returns the reason why none provides one. The first
 /// pod is asked before the others, because an image without a shell makes asking them pointless.
-async fn out_of_a_pod<'a>(
+async fn read_certificate<'a>(
     settings: &Settings,
     target: &KubeTarget,
     pods: &'a [EtcdPod],
 ) -> Result<(TlsMaterial, &'a EtcdPod), String> {
     let deadline = settings.command_timeout + settings.dial_timeout;
-    let mut asked: FuturesUnordered<_> = pods
+    let mut reads: FuturesUnordered<_> = pods
         .iter()
-        .filter(|pod| pod.runs())
+        .filter(|pod| pod.is_running())
         .enumerate()
         .map(|(index, pod)| async move {
             if index > 0 {
@@ -226,24 +234,24 @@ async fn out_of_a_pod<'a>(
             (certificates::read(target, pod, deadline).await, pod)
         })
         .collect();
-    let (mut found, mut holders, mut said) = (Vec::new(), Vec::new(), None);
+    let (mut found, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
     while !client_certificate::is_confirmed(&found)
-        && let Some((answer, pod)) = asked.next().await
+        && let Some((answer, pod)) = reads.next().await
     {
         let place = format!("pod {}/{}", pod.namespace, pod.name);
         let why = match answer {
             Ok(tls) => {
                 found.push(tls);
-                holders.push(pod);
+                source_pods.push(pod);
                 continue;
             }
-            Err(Unread::NoShell) => {
+            Err(ReadError::NoShell) => {
                 let why = format!(
                     "certificates and metrics were not checked, because the image of {place} has no shell; --ssh can check them"
                 );
                 let is_first = pods
                     .iter()
-                    .find(|pod| pod.runs())
+                    .find(|pod| pod.is_running())
                     .is_some_and(|first| first.name == pod.name);
                 if is_first
                     && pods
@@ -254,20 +262,20 @@ async fn out_of_a_pod<'a>(
                 }
                 why
             }
-            Err(Unread::NotRun(why)) => format!("cannot run a command in {place}: {why}"),
-            Err(Unread::NoFiles) => {
+            Err(ReadError::NotRun(why)) => format!("cannot run a command in {place}: {why}"),
+            Err(ReadError::NoFiles) => {
                 format!("{place} has no client certificate in the usual locations")
             }
-            Err(Unread::Refused(error)) => error.to_string(),
+            Err(ReadError::Refused(error)) => error.to_string(),
         };
-        said = said.or(Some(why));
+        first_error = first_error.or(Some(why));
     }
     client_certificate::best(&found)
-        .map(|index| (found.swap_remove(index), holders[index]))
-        .ok_or_else(|| said.unwrap_or_else(|| "no etcd pod is running".to_owned()))
+        .map(|index| (found.swap_remove(index), source_pods[index]))
+        .ok_or_else(|| first_error.unwrap_or_else(|| "no etcd pod is running".to_owned()))
 }
 
-fn no_pods(via: Option<Via>, etcd: &Discovered) -> ShownError {
+fn no_pods(via: Option<Via>, etcd: &EtcdDeployment) -> ShownError {
     let via = via.map(|via| via.to_string()).unwrap_or_default();
     ShownError::unknown(format!("`--via {via}` needs etcd pods, and there are none"))
         .caused_by(format!("etcd is {}", etcd.what))

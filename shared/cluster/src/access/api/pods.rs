@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
-use kubernetes::pods::{Execution, log_tail, log_with_previous, pod_events};
+use kubernetes::pods::{ContainerRef, log_tail, log_with_previous, pod_events};
 use kubernetes::{EtcdPod, KubeTarget};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::access::nodes::Arrival;
+use crate::access::nodes::SourceResult;
 
 /// Lines of a container's log that the diagnosis reads.
 const LOG_LINES: u32 = 600;
@@ -19,7 +19,7 @@ pub fn spawn(
     target: &Arc<KubeTarget>,
     pods: &[EtcdPod],
     deadline: Duration,
-) -> mpsc::UnboundedReceiver<Arrival<ProcessObservation>> {
+) -> mpsc::UnboundedReceiver<SourceResult<ProcessObservation>> {
     let (sender, receiver) = mpsc::unbounded_channel();
     for pod in pods.iter().cloned() {
         let target = Arc::clone(target);
@@ -35,7 +35,7 @@ pub fn spawn(
             if let (Some(facts), Ok(Ok(events))) = (&mut process.pod, events) {
                 facts.events = events;
             }
-            let _ = sender.send(Arrival::Found(process));
+            let _ = sender.send(SourceResult::Found(process));
         });
     }
     receiver
@@ -43,7 +43,7 @@ pub fn spawn(
 
 /// The end of a pod's log, with the life before where it does not just run.
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
-    let at = Execution {
+    let at = ContainerRef {
         namespace: &pod.namespace,
         pod: &pod.name,
         container: &pod.container,

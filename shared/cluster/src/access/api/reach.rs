@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A machine of the same network answers in milliseconds; one behind a firewall never does.
-const PATIENCE: Duration = Duration::from_millis(900);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Whether one of the endpoints can be reached from here without the API server's help.
 ///
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_millis(900);
 ///
 /// # Errors
 /// The certificates cannot be used.
-pub async fn straight(
+pub async fn is_reachable(
     endpoints: &[Endpoint],
     tls: &TlsMaterial,
     dial_timeout: Duration,
@@ -32,7 +32,7 @@ pub async fn straight(
     let attempts = endpoints.iter().map(|endpoint| {
         Box::pin(async move {
             let plain = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-            let is_there = matches!(timeout(PATIENCE, plain).await, Ok(Ok(_)));
+            let is_there = matches!(timeout(CONNECT_TIMEOUT, plain).await, Ok(Ok(_)));
             if is_there && dialer.stream(endpoint, true).await.is_ok() {
                 Ok(())
             } else {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_refuses_or_is_not_trusted_is_no_member() {
+    async fn a_closed_port_or_a_failed_handshake_is_unreachable() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = |port: u16, tls: bool| Endpoint {
             tls,
@@ -67,7 +67,7 @@ mod tests {
         };
         let reaches = async |endpoints: &[Endpoint]| {
             let limit = Duration::from_millis(200);
-            straight(endpoints, &tls, limit).await.unwrap()
+            is_reachable(endpoints, &tls, limit).await.unwrap()
         };
         assert!(reaches(&[at(closed, false), at(open, false)]).await);
         assert!(!reaches(&[at(closed, false)]).await);

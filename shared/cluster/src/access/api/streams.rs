@@ -12,7 +12,7 @@ use kubernetes::pods::port_forward;
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 
 /// What the API server and a busy kubelet take to open a session.
-const OVERHEAD: Duration = Duration::from_secs(4);
+const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
 /// What they and the runtime take to start the helper in its pod.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
@@ -26,7 +26,7 @@ pub struct PodStreams {
     /// Host of an endpoint → namespace and name of the pod there.
     pods: BTreeMap<String, (String, String)>,
     /// The same for pods that the kubelets are yet to make, such as that of a member being replaced.
-    expected: BTreeMap<String, (String, String)>,
+    expected_pods: BTreeMap<String, (String, String)>,
     /// For addresses at which there is no pod: from another pod's node.
     helper: Option<HelperPod>,
 }
@@ -46,7 +46,7 @@ impl PodStreams {
         Self {
             target,
             pods: known,
-            expected: BTreeMap::new(),
+            expected_pods: BTreeMap::new(),
             helper: None,
         }
     }
@@ -55,14 +55,14 @@ impl PodStreams {
     /// (kubernetes pkg/kubelet/config/common.go: a static pod's name ends with its node's).
     #[must_use]
     pub fn with_nodes(mut self, seen: &KubernetesObservation) -> Self {
-        self.expected = expected(seen);
+        self.expected_pods = expected_pods(seen);
         self
     }
 
     /// The same, with a helper pod for members whose own pods are not there. A forward costs a
     /// fraction of an exec, so it comes first.
     #[must_use]
-    pub fn or_by(mut self, helper: HelperPod) -> Self {
+    pub fn with_helper(mut self, helper: HelperPod) -> Self {
         self.helper = Some(helper);
         self
     }
@@ -73,7 +73,8 @@ impl StreamFactory for PodStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
         let known = self.pods.get(&endpoint.host);
-        let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
+        let Some((namespace, pod)) = known.or_else(|| self.expected_pods.get(&endpoint.host))
+        else {
             if let Some(helper) = &self.helper {
                 return helper.connect(endpoint).await;
             }
@@ -86,7 +87,7 @@ impl StreamFactory for PodStreams {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => match &self.helper {
                 Some(helper) if known.is_none() => helper.connect(endpoint).await,
-                _ => Err(not_forwarded(name, &error)),
+                _ => Err(forward_error(name, &error)),
             },
         }
     }
@@ -94,12 +95,12 @@ impl StreamFactory for PodStreams {
     fn overhead(&self) -> Duration {
         match &self.helper {
             Some(_) => EXEC_OVERHEAD,
-            None => OVERHEAD,
+            None => PORT_FORWARD_OVERHEAD,
         }
     }
 }
 
-fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
+fn expected_pods(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
     let place = seen.etcd.as_ref();
     let is_kubeadms = place.is_some_and(|place| {
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
@@ -113,7 +114,7 @@ fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> 
     addresses.collect()
 }
 
-fn not_forwarded(endpoint: String, error: &KubeError) -> EtcdError {
+fn forward_error(endpoint: String, error: &KubeError) -> EtcdError {
     EtcdError::NoRoute {
         endpoint,
         why: error.to_string(),
@@ -136,13 +137,13 @@ mod tests {
             }],
             ..KubernetesObservation::default()
         };
-        assert!(expected(&seen).is_empty(), "who knows where etcd is");
+        assert!(expected_pods(&seen).is_empty(), "who knows where etcd is");
         seen.etcd = Some(EtcdPlace {
             distribution: Some(Distribution::Kubeadm),
             static_pods: true,
             ..EtcdPlace::default()
         });
         let pod = ("kube-system".to_owned(), "etcd-cp-2".to_owned());
-        assert_eq!(expected(&seen).get("10.0.0.2"), Some(&pod));
+        assert_eq!(expected_pods(&seen).get("10.0.0.2"), Some(&pod));
     }
 }

@@ -4,7 +4,7 @@ use base::error::ShownError;
 
 /// Something that a source found, or why it found nothing.
 #[derive(Debug)]
-pub enum Arrival<T> {
+pub enum SourceResult<T> {
     /// Found.
     Found(T),
     /// Not found: the place asked and the reason.

@@ -8,7 +8,7 @@ mod discovered;
 mod installation;
 pub mod silent_hosts;
 
-pub use arrival::Arrival;
+pub use arrival::SourceResult;
 pub(super) use discovered::names_in;
 pub use discovered::{DiscoveredNode, DiscoveredNodes};
 pub use installation::Installation;

@@ -13,7 +13,7 @@ pub struct SilentHosts(watch::Sender<BTreeSet<String>>);
 
 impl SilentHosts {
     /// Takes note of hosts (names or addresses as in a URL, IPv6 without brackets).
-    pub fn tell(&self, hosts: BTreeSet<String>) {
+    pub fn notify(&self, hosts: BTreeSet<String>) {
         self.0.send_if_modified(|known| {
             let before = known.len();
             known.extend(hosts);
@@ -23,7 +23,7 @@ impl SilentHosts {
 
     /// Ends when the host of this address (`ssh://root@10.0.0.1`) is told to be silent; never where
     /// the address has no host.
-    pub async fn heard(&self, address: &str) {
+    pub async fn wait_until_silent(&self, address: &str) {
         let url = url::Url::parse(address).ok();
         if let Some(host) = url.as_ref().and_then(url::Url::host_str) {
             let host = host.trim_matches(['[', ']']);
@@ -44,11 +44,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_engine_of_a_silent_host_hears_of_it() {
+    fn only_the_engine_of_a_silent_host_is_notified() {
         let silent = SilentHosts::default();
-        let hears = |address: &str| silent.heard(address).now_or_never().is_some();
+        let hears = |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
         assert!(!hears("ssh://root@10.0.0.2"));
-        silent.tell(BTreeSet::from([
+        silent.notify(BTreeSet::from([
             "10.0.0.2".to_owned(),
             "fd00::2".to_owned(),
         ]));

@@ -11,8 +11,8 @@ use net::{TlsMaterial, client_config};
 use tokio::sync::mpsc;
 
 use super::topology_cache::CacheKeys;
-use crate::access::api::etcdctl::PodAsker;
-use crate::access::{Arrival, Login, Named, Settings, SilentHosts};
+use crate::access::api::etcdctl::PodEtcdctl;
+use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
 
 /// A way into etcd, ready to be used: what the sources found.
 ///
@@ -28,17 +28,17 @@ pub struct Access {
     /// Streams to the members other than plain TCP, such as port-forwards.
     pub streams: Option<Arc<dyn StreamFactory>>,
     /// Where there are no connections at all: etcdctl in the members' pods.
-    pub etcdctl: Option<PodAsker>,
+    pub etcdctl: Option<PodEtcdctl>,
     /// etcd user.
     pub login: Option<Login>,
     /// Processes that run etcd, as the engines and nodes report them.
-    pub processes: mpsc::UnboundedReceiver<Arrival<ProcessObservation>>,
+    pub processes: mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>,
     /// The Kubernetes side, where it is asked.
-    pub kubernetes: Option<mpsc::UnboundedReceiver<Arrival<KubernetesObservation>>>,
+    pub kubernetes: Option<mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>>,
     /// The kubelets' manifest folders that could be read.
     pub manifest_folders: Vec<ManifestFolder>,
     /// Members known from configuration or from the cache, for when no member answers.
-    pub expected: Earlier,
+    pub expected: ExpectedCluster,
     /// What the topology is remembered by.
     pub cache_keys: CacheKeys,
     /// Where to tell which hosts give no sign, so that nobody waits for their engines.
@@ -49,13 +49,13 @@ pub struct Access {
 
 /// What configuration or an earlier run tell of the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Earlier {
+pub struct ExpectedCluster {
     /// Its members.
     pub members: Vec<ListedMember>,
     /// Its newest revision then; 0 where that is not known.
     pub revision: i64,
     /// The endpoints and nodes that the user named.
-    pub named: Named,
+    pub named: NamedTargets,
 }
 
 impl Access {

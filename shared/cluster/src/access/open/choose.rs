@@ -7,7 +7,7 @@ use crate::access::Origin;
 
 /// What decides the way into etcd.
 #[derive(Clone, Copy, Debug)]
-pub struct Circumstances {
+pub struct MethodInputs {
     /// `--via`.
     pub forced: Option<Via>,
     /// Where endpoints came from.
@@ -26,7 +26,7 @@ pub struct Circumstances {
 
 /// The first way that applies: ssh, endpoints, Docker, this machine, the Kubernetes API.
 /// An explicit flag of any kind comes before the environment and the files of another.
-pub fn choose(given: &Circumstances) -> Result<Via, ShownError> {
+pub fn choose(given: &MethodInputs) -> Result<Via, ShownError> {
     if let Some(via) = given.forced {
         return Ok(via);
     }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_way_that_applies_is_taken() {
+    fn the_first_applicable_method_is_chosen() {
         use Origin::{ContextFile, Environment, Flag, Unset};
         let cases = [
             (Flag, Flag, true, true, Some(Via::Endpoints)),
@@ -74,7 +74,7 @@ mod tests {
             (Unset, Unset, false, false, None),
         ];
         for (endpoints, docker, kube_flags, local_files, want) in cases {
-            let given = Circumstances {
+            let given = MethodInputs {
                 forced: None,
                 ssh: Unset,
                 endpoints,

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use super::Access;
 use super::kube_api::KnownNodes;
 use super::opener::Opener;
-use crate::access::nodes::Arrival;
+use crate::access::nodes::SourceResult;
 use crate::access::settings::{Origin, endpoints, overridden};
 use crate::access::source::docker;
 
@@ -35,10 +35,10 @@ impl Opener {
         };
         let tls = self.tls.clone();
         self.named.endpoints.clone_from(&seeds);
-        let (looks, _) = mpsc::unbounded_channel();
+        let (config_channel, _) = mpsc::unbounded_channel();
         // Engines that were named beside the endpoints add what they say of the containers.
-        let processes = self.engines(&looks, &[], &seeds)?;
-        let kubernetes = self.beside();
+        let processes = self.query_engines(&config_channel, &[], &seeds)?;
+        let kubernetes = self.kubernetes_in_background();
         self.finish(
             Via::Endpoints,
             source,
@@ -56,18 +56,19 @@ impl Opener {
             return Err(ShownError::usage("`--via docker` needs an engine")
                 .hinted("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
-        let patterns = self.settings.names_nodes_engines();
+        let patterns = self.settings.has_docker_pattern();
         let KnownNodes {
             nodes,
             kubernetes,
             cached,
         } = self.known_nodes(patterns).await?;
-        let (looks, mut first_looks) = mpsc::unbounded_channel();
+        let (config_channel, mut config_receiver) = mpsc::unbounded_channel();
         let mut processes = self
-            .engines(&looks, &nodes, &[])?
+            .query_engines(&config_channel, &nodes, &[])?
             .unwrap_or_else(|| mpsc::unbounded_channel().1);
-        drop(looks);
-        let (seeds, tls) = docker::first(&mut first_looks, self.settings.dial_timeout).await;
+        drop(config_channel);
+        let (seeds, tls) =
+            docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;
         if seeds.is_empty() && cached.is_none() {
             // Nothing came: say why, engine by engine.
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
@@ -75,7 +76,7 @@ impl Opener {
                 error = error.caused_by("Kubernetes lists no etcd node");
             }
             while let Some(arrival) = processes.recv().await {
-                if let Arrival::Missing { place, error: why } = arrival {
+                if let SourceResult::Missing { place, error: why } = arrival {
                     let text = why.message();
                     let text = if text.contains(&place) {
                         text.to_owned()

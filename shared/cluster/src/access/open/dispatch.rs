@@ -10,23 +10,23 @@ use futures_util::future::LocalBoxFuture;
 use kubernetes::{KubeLogin, current_context};
 
 use super::Access;
-use super::choose::{Circumstances, choose};
+use super::choose::{MethodInputs, choose};
 use super::kube_task::KubeTask;
 use super::machines::LocalEtcd;
 use super::opener::Opener;
 use crate::access::settings::named::unused_note;
 use crate::access::source::machine::Search;
-use crate::access::{Named, Origin, Settings, SilentHosts, kubernetes_selection};
+use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
 
 /// Finds the ways into etcd: the first that applies, or the one forced by `--via`.
 pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownError>> {
     // Each crate that awaits an unboxed future gets its own copy of the code, which is large.
-    Box::pin(find_way(settings))
+    Box::pin(select_and_open(settings))
 }
 
-async fn find_way(settings: Settings) -> Result<Access, ShownError> {
+async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
-    let selection = kubernetes_selection(&settings);
+    let selection = kube_options(&settings);
     let (context, unusable) = match current_context(&selection) {
         // What the kubeconfig names is another cluster.
         _ if settings.disposable.is_some() => (None, None),
@@ -42,7 +42,7 @@ async fn find_way(settings: Settings) -> Result<Access, ShownError> {
         _ => Search::Services,
     };
     let tls = settings.tls()?;
-    let given = Circumstances {
+    let given = MethodInputs {
         forced: settings.via,
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
@@ -59,11 +59,11 @@ async fn find_way(settings: Settings) -> Result<Access, ShownError> {
     // A user who cannot read the node's keys goes on to the API server, if there is one.
     let unreadable = local.as_ref().filter(|_| kubeconfig);
     let unreadable = unreadable.and_then(|local| local.tls.clone().err());
-    let via = choose(&Circumstances {
+    let via = choose(&MethodInputs {
         local_files: local.is_some() && unreadable.is_none(),
         ..given
     });
-    let patterns = settings.names_nodes_engines();
+    let patterns = settings.has_docker_pattern();
     let needs_kubernetes = |via: Via| match via {
         Via::Endpoints | Via::Local => false,
         Via::Docker => patterns,
@@ -106,7 +106,7 @@ async fn find_way(settings: Settings) -> Result<Access, ShownError> {
     let notes = notes.into_iter().chain(unused_note(&settings, via));
     let opener = Opener {
         notes: notes.collect(),
-        named: Named::default(),
+        named: NamedTargets::default(),
         settings,
         tls,
         via,

@@ -6,22 +6,22 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use base::human::human_time;
-use kubernetes::{KubeError, KubernetesFound};
+use kubernetes::{ApiDiscovery, KubeError};
 use net::TlsMaterial;
 
-use super::kube_task::{DiscoveredNodes, Kubernetes, missing, ready};
+use super::kube_task::{ApiResponse, KubeReceiver, missing, ready};
 use super::machines::LocalEtcd;
 use super::opener::Opener;
 use super::{Access, Topology};
-use crate::access::api::{self, ApiWay};
-use crate::access::nodes::Arrival;
+use crate::access::api::{self, ApiAccess};
+use crate::access::nodes::SourceResult;
 
 /// Who tells the nodes.
-enum Nodes {
+enum NodeSource {
     /// Kubernetes.
-    Discovered(Box<DiscoveredNodes>),
+    Api(Box<ApiResponse>),
     /// An earlier run, with what Kubernetes may still say.
-    Earlier(Topology, Option<Kubernetes>),
+    Cached(Topology, Option<KubeReceiver>),
 }
 
 /// The nodes that a pattern in `--ssh` or `--docker-host` stands for.
@@ -29,7 +29,7 @@ enum Nodes {
 pub(super) struct KnownNodes {
     /// Names and addresses.
     pub nodes: Vec<(String, String)>,
-    pub kubernetes: Option<Kubernetes>,
+    pub kubernetes: Option<KubeReceiver>,
     pub cached: Option<Topology>,
 }
 
@@ -39,24 +39,32 @@ impl Opener {
         // Without a certificate what an earlier run saw opens no door: the pods have one, so that a slow API
         // server, one that has just got its etcd back, is worth waiting for.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
-        let patience = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
-        let nodes = self.nodes(patience).await?;
+        let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
+        let nodes = self.nodes(timeout).await?;
         let tls = local.and_then(|local| local.tls.ok());
         let tls = tls.unwrap_or_else(|| self.tls.clone());
         let (topology, late) = match nodes {
-            Nodes::Discovered(told) => return self.api_found(*told, tls).await,
-            Nodes::Earlier(topology, late) => (topology, late),
+            NodeSource::Api(result) => return self.open_discovered(*result, tls).await,
+            NodeSource::Cached(topology, late) => (topology, late),
         };
-        let way = ApiWay::straight(tls, &self.settings);
-        self.notes.extend(way.notes);
+        let method = ApiAccess::direct(tls, &self.settings);
+        self.notes.extend(method.notes);
         let source = "the member list cached by an earlier run".to_owned();
         let seeds = topology.endpoints();
-        self.finish(way.via, source, seeds, way.tls, None, late, Some(topology))
+        self.finish(
+            method.via,
+            source,
+            seeds,
+            method.tls,
+            None,
+            late,
+            Some(topology),
+        )
     }
 
-    async fn api_found(
+    async fn open_discovered(
         mut self,
-        (target, found): DiscoveredNodes,
+        (target, found): ApiResponse,
         tls: TlsMaterial,
     ) -> Result<Access, ShownError> {
         let seeds = found.etcd.endpoints.clone();
@@ -70,25 +78,25 @@ impl Opener {
             .hinted("specify the members with `--endpoints` if you can reach them"));
         }
         let processes = api::pods::spawn(&target, &found.etcd.pods, self.settings.command_timeout);
-        let way = api::open(&self.settings, &target, &found, tls).await?;
-        self.notes.extend(way.notes);
+        let method = api::open(&self.settings, &target, &found, tls).await?;
+        self.notes.extend(method.notes);
         let source = format!(
             "{}, found through the Kubernetes API at {}",
             found.etcd.what, found.observation.server
         );
-        let kubernetes = Some(ready(Arrival::Found(found.observation)));
+        let kubernetes = Some(ready(SourceResult::Found(found.observation)));
         let mut access = self.finish(
-            way.via,
+            method.via,
             source,
             seeds,
-            way.tls,
+            method.tls,
             Some(processes),
             kubernetes,
             None,
         )?;
-        access.streams = way.streams;
-        access.etcdctl = way.etcdctl;
-        access.manifest_folders = way.manifest_folders;
+        access.streams = method.streams;
+        access.etcdctl = method.etcdctl;
+        access.manifest_folders = method.manifest_folders;
         Ok(access)
     }
 
@@ -98,17 +106,17 @@ impl Opener {
     ) -> Result<KnownNodes, ShownError> {
         if !has_pattern {
             return Ok(KnownNodes {
-                kubernetes: self.beside(),
+                kubernetes: self.kubernetes_in_background(),
                 ..KnownNodes::default()
             });
         }
         Ok(match self.nodes(self.settings.dial_timeout).await? {
-            Nodes::Discovered(told) => KnownNodes {
-                nodes: node_addresses(&told.1),
-                kubernetes: Some(ready(Arrival::Found(told.1.observation))),
+            NodeSource::Api(result) => KnownNodes {
+                nodes: node_addresses(&result.1),
+                kubernetes: Some(ready(SourceResult::Found(result.1.observation))),
                 cached: None,
             },
-            Nodes::Earlier(topology, kubernetes) => KnownNodes {
+            NodeSource::Cached(topology, kubernetes) => KnownNodes {
                 nodes: topology.node_addresses(),
                 kubernetes,
                 cached: Some(topology),
@@ -118,12 +126,12 @@ impl Opener {
 
     /// What Kubernetes says; where it does not answer (within `patience`, if there is a choice), what an
     /// earlier run saw of the same context, and what Kubernetes may still say; else its error.
-    async fn nodes(&mut self, patience: Duration) -> Result<Nodes, ShownError> {
+    async fn nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
         let no_certificate_yet = TlsMaterial::default();
         let cached = self.cached(&self.keys(&[], &no_certificate_yet));
         let Some(mut task) = self.kube.take() else {
             return match cached {
-                Some(topology) => Ok(Nodes::Earlier(topology, None)),
+                Some(topology) => Ok(NodeSource::Cached(topology, None)),
                 None => Err(ShownError::usage(
                     "{address} and {node} need a kubeconfig to list the nodes",
                 )
@@ -132,22 +140,22 @@ impl Opener {
         };
         let Some(topology) = cached else {
             // Nothing else tells the nodes: a slow server is waited for.
-            let told = task.told().await.map_err(without_nodes)?;
-            return Ok(Nodes::Discovered(Box::new(told)));
+            let result = task.result().await.map_err(explain_api_failure)?;
+            return Ok(NodeSource::Api(Box::new(result)));
         };
-        let told = match self.settings.kube.request_timeout {
-            Some(_) => Some(task.told().await),
-            None => task.within(patience).await,
+        let result = match self.settings.kube.request_timeout {
+            Some(_) => Some(task.result().await),
+            None => task.result_within(timeout).await,
         };
-        let (why, late) = match told {
-            Some(Ok(told)) => return Ok(Nodes::Discovered(Box::new(told))),
+        let (why, late) = match result {
+            Some(Ok(result)) => return Ok(NodeSource::Api(Box::new(result))),
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
             None => (
                 format!(
                     "the API server at {} did not list the nodes within {} s",
                     task.server,
-                    patience.as_secs_f64()
+                    timeout.as_secs_f64()
                 ),
                 task.forward(self.settings.command_timeout),
             ),
@@ -156,19 +164,19 @@ impl Opener {
             "{why}; using the members that an earlier run cached at {}",
             human_time(topology.saved_at)
         ));
-        Ok(Nodes::Earlier(topology, Some(late)))
+        Ok(NodeSource::Cached(topology, Some(late)))
     }
 
     /// What Kubernetes says beside the way taken: it comes when it comes, but the report waits for it
     /// no longer than for a member.
-    pub(super) fn beside(&mut self) -> Option<Kubernetes> {
+    pub(super) fn kubernetes_in_background(&mut self) -> Option<KubeReceiver> {
         let task = self.kube.take()?;
         Some(task.forward(self.settings.command_timeout))
     }
 }
 
 /// Name and first address of the nodes that carry etcd.
-fn node_addresses(found: &KubernetesFound) -> Vec<(String, String)> {
+fn node_addresses(found: &ApiDiscovery) -> Vec<(String, String)> {
     let nodes = found.observation.nodes.iter();
     nodes
         .filter_map(|node| Some((node.name.clone(), node.addresses.first()?.clone())))
@@ -176,9 +184,9 @@ fn node_addresses(found: &KubernetesFound) -> Vec<(String, String)> {
 }
 
 /// Why nothing tells the nodes, and what can be done without them.
-fn without_nodes(error: KubeError) -> ShownError {
-    let is_down =
-        (error.is_passing() && !error.says_no()) || matches!(error, KubeError::TimedOut { .. });
+fn explain_api_failure(error: KubeError) -> ShownError {
+    let is_down = (error.is_transient() && !error.is_rejection())
+        || matches!(error, KubeError::TimedOut { .. });
     let why = if matches!(error, KubeError::NoEtcd { .. }) {
         "either this API server's etcd member is down or the cluster has lost quorum. "
     } else if error.to_string().contains("certificate expired") {

@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 
 use super::access::Access;
 use super::kube_api::KnownNodes;
-use super::opener::{LOGIN, Opener, Processes};
-use crate::access::nodes::{Arrival, DiscoveredNode, Installation, names_in};
+use super::opener::{LOGIN_TIMEOUT_FACTOR, Opener, Processes};
+use crate::access::nodes::{DiscoveredNode, Installation, SourceResult, names_in};
 use crate::access::settings::named::{NamedNode, uses_endpoints};
 use crate::access::settings::{Origin, Settings, endpoints};
 use crate::access::source::machine::{Search, find_installation, survey};
@@ -56,14 +56,22 @@ impl Opener {
                 "run the command on an etcd node, or use `--ssh USER@HOST` or `--endpoints`",
             ));
         };
-        let (tls, kubernetes) = (tls?, self.beside());
+        let (tls, kubernetes) = (tls?, self.kubernetes_in_background());
         let limit = self.settings.command_timeout;
-        let found = survey(&machine, Some(&installation), &tls, self.asking(&[]), limit).await;
-        let named_engines = self.engines(&mpsc::unbounded_channel().0, &[], &found.endpoints)?;
+        let found = survey(
+            &machine,
+            Some(&installation),
+            &tls,
+            self.discovery_options(&[]),
+            limit,
+        )
+        .await;
+        let named_engines =
+            self.query_engines(&mpsc::unbounded_channel().0, &[], &found.endpoints)?;
         let own = found
             .processes
             .into_iter()
-            .map(Arrival::Found)
+            .map(SourceResult::Found)
             .chain(found.engine_failure);
         let processes = named_engines.or_else(|| Some(channel_of(own)));
         let distribution = installation.distribution;
@@ -101,8 +109,8 @@ impl Opener {
         let discovery = SshDiscovery {
             settings: &settings,
             tls: &self.tls,
-            asking: self.asking(&[]),
-            connect_timeout: settings.dial_timeout * LOGIN,
+            options: self.discovery_options(&[]),
+            connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
         };
         let visits = discovery.run(&known.nodes).await?;
         let tls = client_tls(&visits, &self.tls)?;
@@ -115,12 +123,12 @@ impl Opener {
                 self.named.nodes.push(NamedNode { place, names });
             }
             if let Err(error) = visit.node.machine {
-                arrivals.push(Arrival::Missing { place, error });
+                arrivals.push(SourceResult::Missing { place, error });
             } else if let Some(found) = visit.survey {
                 if found.endpoints.is_empty() && found.engine_failure.is_none() {
                     let error = ShownError::unknown(format!("no etcd was found on {place}"))
                         .hinted("name a node that runs etcd, usually a control-plane node");
-                    arrivals.push(Arrival::Missing { place, error });
+                    arrivals.push(SourceResult::Missing { place, error });
                 }
                 hosts.push(visit.destination.host);
                 distribution = distribution.or_else(|| visit.node.installation?.distribution);
@@ -130,7 +138,7 @@ impl Opener {
                     found
                         .processes
                         .into_iter()
-                        .map(Arrival::Found)
+                        .map(SourceResult::Found)
                         .chain(found.engine_failure),
                 );
             }
@@ -165,10 +173,10 @@ impl Opener {
 }
 
 /// The first node's error with its next step, followed by the other nodes' messages.
-fn no_node_error(arrivals: Vec<Arrival<ProcessObservation>>) -> ShownError {
+fn no_node_error(arrivals: Vec<SourceResult<ProcessObservation>>) -> ShownError {
     let errors = arrivals.into_iter().filter_map(|arrival| match arrival {
-        Arrival::Missing { error, .. } => Some(error),
-        Arrival::Found(_) => None,
+        SourceResult::Missing { error, .. } => Some(error),
+        SourceResult::Found(_) => None,
     });
     errors
         .reduce(|first, other| first.hinted(format!("also, {}", other.message())))
@@ -178,7 +186,7 @@ fn no_node_error(arrivals: Vec<Arrival<ProcessObservation>>) -> ShownError {
         })
 }
 
-fn channel_of(arrivals: impl IntoIterator<Item = Arrival<ProcessObservation>>) -> Processes {
+fn channel_of(arrivals: impl IntoIterator<Item = SourceResult<ProcessObservation>>) -> Processes {
     let (sender, receiver) = mpsc::unbounded_channel();
     for arrival in arrivals {
         let _ = sender.send(arrival);

@@ -12,6 +12,6 @@ mod machines;
 mod opener;
 mod topology_cache;
 
-pub use access::{Access, Earlier};
+pub use access::{Access, ExpectedCluster};
 pub use dispatch::open;
 pub use topology_cache::{CacheKeys, Topology, TopologyCache};

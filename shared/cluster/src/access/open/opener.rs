@@ -11,15 +11,15 @@ use kubernetes::CurrentContext;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::kube_task::{KubeTask, Kubernetes};
-use super::{Access, CacheKeys, Earlier, Topology, TopologyCache};
+use super::kube_task::{KubeReceiver, KubeTask};
+use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
 use crate::access::settings::disposable::Loopback;
-use crate::access::source::docker::{self, FirstLook};
-use crate::access::{Arrival, Named, Settings, SilentHosts};
+use crate::access::source::docker::{self, ContainerConfig};
+use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 
 /// How much longer than a member an engine may take to be connected to: a login by ssh and a program
 /// to be started there, on a node that may be busy.
-pub(super) const LOGIN: u32 = 3;
+pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
 
 pub(super) struct Opener {
     pub settings: Arc<Settings>,
@@ -30,12 +30,12 @@ pub(super) struct Opener {
     pub context: Option<CurrentContext>,
     pub kube: Option<KubeTask>,
     pub notes: Vec<String>,
-    pub named: Named,
+    pub named: NamedTargets,
     /// Tells the engines' side which nodes are not worth waiting for.
     pub silent: SilentHosts,
 }
 
-pub(super) type Processes = mpsc::UnboundedReceiver<Arrival<ProcessObservation>>;
+pub(super) type Processes = mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>;
 
 impl Opener {
     pub(super) fn cached(&self, keys: &CacheKeys) -> Option<Topology> {
@@ -45,22 +45,25 @@ impl Opener {
         TopologyCache::in_home()?.find(keys)
     }
 
-    pub(super) fn keys(&self, asked: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
+    pub(super) fn keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
-        let context = context.filter(|_| self.settings.led_by_context(self.via));
-        CacheKeys::of(context, asked, tls)
+        let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
+        CacheKeys::of(context, seeds, tls)
     }
 
     /// Starts asking the engines that were named, if any, for the cluster at these endpoints.
-    pub(super) fn engines(
+    pub(super) fn query_engines(
         &mut self,
-        looks: &mpsc::UnboundedSender<FirstLook>,
+        config_channel: &mpsc::UnboundedSender<ContainerConfig>,
         nodes: &[(String, String)],
-        asked: &[Endpoint],
+        seeds: &[Endpoint],
     ) -> Result<Option<Processes>, ShownError> {
         let settings = &self.settings;
         let context = settings.docker_context.as_deref();
-        let (connecting, call) = (settings.dial_timeout * LOGIN, settings.command_timeout);
+        let (connecting, call) = (
+            settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
+            settings.command_timeout,
+        );
         let targets = docker::targets(&settings.docker_hosts, context, nodes, connecting, call)?;
         if targets.is_empty() {
             return Ok(None);
@@ -68,17 +71,22 @@ impl Opener {
         let named = targets.iter().filter_map(docker::EngineTarget::named);
         self.named.nodes.extend(named);
         let (sender, receiver) = mpsc::unbounded_channel();
-        docker::spawn(targets, &self.asking(asked), looks, &sender);
+        docker::spawn(
+            targets,
+            &self.discovery_options(seeds),
+            config_channel,
+            &sender,
+        );
         Ok(Some(receiver))
     }
 
-    pub(super) fn asking(&self, asked: &[Endpoint]) -> docker::Asking {
+    pub(super) fn discovery_options(&self, seeds: &[Endpoint]) -> docker::DiscoveryOptions {
         let settings = &self.settings;
-        docker::Asking {
+        docker::DiscoveryOptions {
             read_certificates: settings.cert.is_none(),
             dial_timeout: settings.dial_timeout,
             label: settings.disposable.as_ref().map(|own| own.label.clone()),
-            ports: asked.iter().map(|endpoint| endpoint.port).collect(),
+            ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
             with_neighbours: settings.with_neighbours,
             silent: self.silent.clone(),
         }
@@ -95,7 +103,7 @@ impl Opener {
         seeds: Vec<Endpoint>,
         tls: TlsMaterial,
         processes: Option<Processes>,
-        kubernetes: Option<Kubernetes>,
+        kubernetes: Option<KubeReceiver>,
         cached: Option<Topology>,
     ) -> Result<Access, ShownError> {
         let cache_keys = self.keys(&seeds, &tls);
@@ -108,7 +116,7 @@ impl Opener {
             Some(topology) if seeds.is_empty() => topology.endpoints(),
             _ => seeds,
         };
-        let expected = Earlier {
+        let expected = ExpectedCluster {
             revision: cached.as_ref().map_or(0, |topology| topology.revision),
             members: cached.map(|topology| topology.members).unwrap_or_default(),
             named: self.named,

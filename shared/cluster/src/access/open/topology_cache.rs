@@ -83,10 +83,10 @@ pub struct CacheKeys {
 impl CacheKeys {
     /// The keys of one run. `context` is that which led to etcd, and none where endpoints or engines
     /// were named: those may be of another cluster than the context beside them.
-    pub fn of(context: Option<&CurrentContext>, asked: &[Endpoint], tls: &TlsMaterial) -> Self {
+    pub fn of(context: Option<&CurrentContext>, seeds: &[Endpoint], tls: &TlsMaterial) -> Self {
         Self {
             context: context.map(context_key),
-            endpoints: asked.iter().filter_map(place).collect(),
+            endpoints: seeds.iter().filter_map(endpoint_key).collect(),
             ca: tls.ca_fingerprint(),
         }
     }
@@ -98,13 +98,13 @@ impl CacheKeys {
     }
 
     /// The file's name: what was reached in the same way is the same cluster, or has taken its place.
-    fn file(&self, cluster: ClusterId) -> Option<String> {
-        let whole = match (&self.context, &self.ca) {
+    fn file_name(&self, cluster: ClusterId) -> Option<String> {
+        let identity = match (&self.context, &self.ca) {
             (Some(context), _) => context.clone(),
             (None, Some(ca)) => format!("{cluster} {ca}"),
             (None, None) => return None,
         };
-        Some(format!("{}.json", fingerprint(&[whole.as_bytes()])))
+        Some(format!("{}.json", fingerprint(&[identity.as_bytes()])))
     }
 }
 
@@ -113,7 +113,7 @@ fn context_key(context: &CurrentContext) -> String {
 }
 
 /// Where an endpoint is. This machine's own ports lead wherever a forward leads today.
-fn place(endpoint: &Endpoint) -> Option<String> {
+fn endpoint_key(endpoint: &Endpoint) -> Option<String> {
     let address = endpoint.host.parse::<std::net::IpAddr>();
     let is_here = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
     (!is_here).then(|| endpoint.authority())
@@ -127,7 +127,7 @@ fn read(file: &Path) -> Option<Topology> {
 /// The folder of the cache.
 #[derive(Clone, Debug)]
 pub struct TopologyCache {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl TopologyCache {
@@ -138,9 +138,9 @@ impl TopologyCache {
     }
 
     /// In another folder.
-    pub fn at(folder: &Path) -> Self {
+    pub fn at(directory: &Path) -> Self {
         Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
         }
     }
 
@@ -149,8 +149,11 @@ impl TopologyCache {
     /// others. Unreadable files are passed over: a cache may be damaged without harm.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
         // Reading every file for every context would make a check of all contexts quadratic.
-        let own = keys.context.as_ref().and(keys.file(ClusterId::default()));
-        if let Some(topology) = own.and_then(|file| read(&self.folder.join(file))) {
+        let own = keys
+            .context
+            .as_ref()
+            .and(keys.file_name(ClusterId::default()));
+        if let Some(topology) = own.and_then(|file| read(&self.directory.join(file))) {
             return Some(topology);
         }
         let keys = keys.all();
@@ -163,7 +166,7 @@ impl TopologyCache {
 
     /// Every readable topology, for completion of names.
     pub fn all(&self) -> Vec<Topology> {
-        let Ok(entries) = fs::read_dir(&self.folder) else {
+        let Ok(entries) = fs::read_dir(&self.directory) else {
             return Vec::new();
         };
         entries
@@ -178,12 +181,12 @@ impl TopologyCache {
             return Ok(());
         };
         let members: Vec<ListedMember> = observation.listed().map(|(l, _)| l.clone()).collect();
-        let Some(file) = keys.file(cluster_id).filter(|_| !members.is_empty()) else {
+        let Some(file) = keys.file_name(cluster_id).filter(|_| !members.is_empty()) else {
             return Ok(());
         };
         let mut keys = keys.clone();
         let urls = members.iter().flat_map(|member| &member.client_urls);
-        let own = urls.filter_map(|url| place(&Endpoint::parse(url, true).ok()?));
+        let own = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
         keys.endpoints.extend(own);
         // Nodes none of which carries a member are another cluster's.
         let has_members = observation.members.iter().any(|m| m.node.is_some());
@@ -203,13 +206,15 @@ impl TopologyCache {
                 .filter_map(|n| Some((n.name.clone(), n.addresses.first()?.clone())))
                 .collect(),
         };
-        fs::create_dir_all(&self.folder)?;
+        fs::create_dir_all(&self.directory)?;
         // Beside and renamed: two runs at once never leave half a file.
-        let beside = self.folder.join(format!(".{file}.{}", std::process::id()));
-        let mut out = fs::File::create(&beside)?;
+        let temporary = self
+            .directory
+            .join(format!(".{file}.{}", std::process::id()));
+        let mut out = fs::File::create(&temporary)?;
         out.write_all(serde_json::to_string_pretty(&topology)?.as_bytes())?;
         drop(out);
-        fs::rename(&beside, self.folder.join(file))
+        fs::rename(&temporary, self.directory.join(file))
     }
 }
 
@@ -280,8 +285,8 @@ mod tests {
 
     #[test]
     fn a_cluster_is_found_by_what_led_to_it_and_by_any_member() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
         let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &own).unwrap();
         assert_eq!(found(&cache, &own).as_deref(), Some("10.0.0.1"));
@@ -290,7 +295,7 @@ mod tests {
         assert_eq!(found(&cache, &early).as_deref(), Some("10.0.0.1"));
         let member = by_endpoint("10.0.0.1", &tls("AAAA"));
         assert_eq!(found(&cache, &member).as_deref(), Some("10.0.0.1"));
-        let text = fs::read_dir(folder.path())
+        let text = fs::read_dir(directory.path())
             .unwrap()
             .flatten()
             .next()
@@ -301,8 +306,8 @@ mod tests {
 
     #[test]
     fn two_sites_with_the_same_names_addresses_and_ids_stay_apart() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
         // Only the second members differ: the first one's address makes the same cluster id.
         for (site, ca, address) in [("a", "AAAA", "10.0.0.2"), ("b", "BBBB", "10.0.0.3")] {
             let first = Endpoint::parse("10.0.0.1", true).unwrap();
@@ -329,8 +334,8 @@ mod tests {
 
     #[test]
     fn another_port_of_a_node_and_a_forwarded_port_are_no_keys() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
         let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &forwarded).unwrap();
         assert_eq!(found(&cache, &forwarded), None);
@@ -341,9 +346,9 @@ mod tests {
     }
 
     #[test]
-    fn what_took_the_place_of_a_cluster_is_found_in_its_place() {
-        let folder = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(folder.path());
+    fn a_new_cluster_replaces_the_entry_of_its_context() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
         let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &by_context).unwrap();
         cache.save(&seen(2, "10.0.0.9"), &by_context).unwrap();

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 ///
 /// What the engine, the kubeconfig and the cache know of other clusters is none of its business.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Disposable {
+pub struct DisposableCluster {
     /// `key=value`: the label that all its containers have.
     pub label: String,
     /// Member's host, as it advertises it, and the port on 127.0.0.1 that leads to its client port.
@@ -19,7 +19,7 @@ pub struct Disposable {
 }
 
 /// Streams to the ports on 127.0.0.1.
-pub(crate) struct Loopback(pub(crate) Disposable);
+pub(crate) struct Loopback(pub(crate) DisposableCluster);
 
 #[async_trait]
 impl StreamFactory for Loopback {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use kubernetes::{Selection, current_context};
+use kubernetes::{KubeOptions, current_context};
 
 use super::{ContextFile, Environment, Settings, follows_context};
 use crate::access::args::AccessArgs;
@@ -13,10 +13,10 @@ use crate::access::args::AccessArgs;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The selection that the settings name.
-pub fn kubernetes_selection(settings: &Settings) -> Selection {
+pub fn kube_options(settings: &Settings) -> KubeOptions {
     let kube = &settings.kube;
     let request_timeout = kube.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-    Selection {
+    KubeOptions {
         kubeconfig: kube.kubeconfig.clone(),
         fleet: kube.fleet.clone(),
         context: kube.context.clone(),
@@ -39,7 +39,7 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     }
     // A broken default kubeconfig must not stop someone who gave endpoints; one that was asked
     // for by name is an error below.
-    let context = current_context(&kubernetes_selection(&bare)).ok().flatten();
+    let context = current_context(&kube_options(&bare)).ok().flatten();
     let file = match &context {
         Some(context) => ContextFile::load(&context.name)?,
         None => None,

@@ -10,7 +10,7 @@ use net::{Pem, TlsMaterial};
 use node_helper::HelperSource;
 
 use super::context_file::ContextFile;
-use super::disposable::Disposable;
+use super::disposable::DisposableCluster;
 use super::environment::Environment;
 use crate::access::args::{AccessArgs, DockerHostArg, KubeArgs, SshArg};
 use crate::access::nodes::DiscoveredNodes;
@@ -80,7 +80,7 @@ pub struct Settings {
     /// The flags as given, for remedies.
     pub flags: Vec<String>,
     /// The cluster is one of our own making.
-    pub disposable: Option<Disposable>,
+    pub disposable: Option<DisposableCluster>,
     /// Look at every etcd cluster of the nodes, not only at the one that is meant: whoever is to be
     /// replaced may be a member of either.
     pub with_neighbours: bool,
@@ -214,16 +214,16 @@ impl Settings {
     }
 
     /// Whether engines are named by a pattern, which stands for the nodes of the context.
-    pub(crate) fn names_nodes_engines(&self) -> bool {
+    pub(crate) fn has_docker_pattern(&self) -> bool {
         self.docker_hosts.iter().any(DockerHostArg::is_pattern)
     }
 
     /// Whether it is the kubeconfig's context that leads to etcd on this way. What is named by its
     /// endpoints or engines may be of another cluster than the context beside it.
-    pub(crate) fn led_by_context(&self, via: Via) -> bool {
+    pub(crate) fn is_selected_by_context(&self, via: Via) -> bool {
         match via {
             Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
-            Via::Docker => self.docker_origin == Origin::ContextFile || self.names_nodes_engines(),
+            Via::Docker => self.docker_origin == Origin::ContextFile || self.has_docker_pattern(),
             Via::Ssh => {
                 self.ssh_origin == Origin::ContextFile || self.ssh.iter().all(SshArg::is_pattern)
             }
@@ -409,7 +409,7 @@ mod tests {
         for (words, via, led) in cases {
             let settings =
                 Settings::merge(&args(words), &Environment::default(), Some(&file)).unwrap();
-            assert_eq!(settings.led_by_context(via), led, "{words:?}");
+            assert_eq!(settings.is_selected_by_context(via), led, "{words:?}");
         }
     }
 

@@ -12,10 +12,10 @@ pub mod named;
 mod password;
 
 pub use context_file::ContextFile;
-pub use disposable::Disposable;
+pub use disposable::DisposableCluster;
 pub use environment::Environment;
-pub use load::{kubernetes_selection, settings};
+pub use load::{kube_options, settings};
 pub(super) use merge::overridden;
 pub use merge::{Login, Origin, Settings, follows_context};
-pub use named::Named;
+pub use named::NamedTargets;
 pub use password::with_password;

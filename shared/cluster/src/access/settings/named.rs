@@ -10,7 +10,7 @@ use super::{Origin, Settings};
 /// What the user named with flags, the environment or a settings file. Patterns such as
 /// `{address}` name nothing in particular, so their nodes are not included.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Named {
+pub struct NamedTargets {
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) nodes: Vec<NamedNode>,
 }

@@ -4,11 +4,11 @@ use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::node_service::control_plane;
-use crate::model::{ApiObjects, Discovered, Runs, host_addresses};
+use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
 /// The API server's own `--etcd-servers`, where they name other machines than its own: kubeadm with
 /// an external etcd, kubespray, charts.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut servers: Vec<Endpoint> = Vec::new();
     for server in objects.api_servers().flat_map(etcd_servers) {
         if !servers.contains(&server) {
@@ -24,21 +24,21 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         .flat_map(host_addresses)
         .collect();
     let stacked = servers.iter().all(|server| own.contains(&server.host));
-    let (what, runs) = if stacked {
+    let (what, placement) = if stacked {
         (
             "a service on the control plane nodes, according to the API server's --etcd-servers",
-            Runs::Nodes,
+            Placement::Nodes,
         )
     } else {
         (
             "an external etcd, according to the API server's --etcd-servers",
-            Runs::External,
+            Placement::External,
         )
     };
-    let mut found = Discovered::without_pods(what, runs);
+    let mut found = EtcdDeployment::without_pods(what, placement);
     found.endpoints = servers;
     Some(match events_servers(objects) {
-        Some(urls) => found.noted(format!(
+        Some(urls) => found.with_note(format!(
             "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
         )),
         None => found,
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_etcd_of_events_is_no_member_but_told_of() {
+    fn the_events_etcd_is_only_mentioned_in_a_note() {
         let pod = json!({
             "metadata": {"name": "kube-apiserver-n1", "namespace": "kube-system",
                 "labels": {"component": "kube-apiserver"}},

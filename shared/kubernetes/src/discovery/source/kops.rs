@@ -5,7 +5,7 @@ use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::model::pod::etcd_in;
-use crate::model::{ApiObjects, Discovered, EtcdPod, Runs};
+use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement};
 
 /// The client port of the cluster `main` (kops pkg/model/components/etcdmanager).
 const MAIN_CLIENT_PORT: u16 = 4001;
@@ -13,7 +13,7 @@ const MAIN_CLIENT_PORT: u16 = 4001;
 const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
 
 /// kops: etcd-manager pods, which run etcd as a child.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut pods = Vec::new();
     for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
         let Some(mut manager) = manager_pod(pod) else {
@@ -35,9 +35,9 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
             port: MAIN_CLIENT_PORT,
         })
         .collect();
-    let mut found = Discovered::of_pods(
+    let mut found = EtcdDeployment::from_pods(
         "the main cluster of kops etcd-manager",
-        Runs::StaticPods,
+        Placement::StaticPods,
         pods,
         MAIN_CLIENT_PORT,
     );
@@ -52,12 +52,12 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
              --cacert=$D/etcd-ca.crt --cert=$D/etcd-client.crt --key=$D/etcd-client.key endpoint health'`",
             pod.name
         );
-        found = found.noted(note);
+        found = found.with_note(note);
     }
     for (name, port) in OTHER_CLUSTERS {
         let label = format!("etcd-manager-{name}");
         if objects.labelled("kube-system", "k8s-app", &label).count() > 0 {
-            found = found.noted(format!(
+            found = found.with_note(format!(
                 "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
             ));
         }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use diagnosis::model::EtcdConfig;
-use etcd_api::config::of_one_cluster;
+use etcd_api::config::in_target_cluster;
 
-use crate::model::{ApiObjects, Discovered, EtcdPod, Runs, etcd_pod};
+use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
 /// kubeadm and kind: static pods in kube-system labelled `component=etcd`, whose flags say all
 /// (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 labels its own so, too; its flags are in
 /// a file, and it is asked first.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let all: Vec<EtcdPod> = objects
         .labelled("kube-system", "component", "etcd")
         .filter_map(etcd_pod)
@@ -28,21 +28,21 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     let mirror = pods
         .iter()
         .any(|pod| pod.process.pod.as_ref().is_some_and(|facts| facts.mirror));
-    let (what, runs) = match (is_kind, mirror) {
-        (true, _) => ("kind (kubeadm) static pods", Runs::StaticPods),
-        (false, true) => ("kubeadm static pods", Runs::StaticPods),
-        (false, false) => ("pods labelled component=etcd", Runs::Pods),
+    let (what, placement) = match (is_kind, mirror) {
+        (true, _) => ("kind (kubeadm) static pods", Placement::StaticPods),
+        (false, true) => ("kubeadm static pods", Placement::StaticPods),
+        (false, false) => ("pods labelled component=etcd", Placement::Pods),
     };
-    Some(Discovered::of_pods(what, runs, pods, 2379))
+    Some(EtcdDeployment::from_pods(what, placement, pods, 2379))
 }
 
 /// Whether a pod is of the cluster's own etcd, and not of a second one (for events) on its node, whose
 /// manifest is mostly a copy, label and all.
 fn is_main(pod: &EtcdPod, all: &[EtcdPod]) -> bool {
-    let beside: Vec<&EtcdPod> = all.iter().filter(|one| one.node == pod.node).collect();
-    let configs: Vec<&EtcdConfig> = beside.iter().map(|one| &one.process.config).collect();
-    let belong = of_one_cluster(&configs, &[]);
-    let mut belonging = beside.iter().zip(belong).filter(|(_, belongs)| *belongs);
+    let on_node: Vec<&EtcdPod> = all.iter().filter(|one| one.node == pod.node).collect();
+    let configs: Vec<&EtcdConfig> = on_node.iter().map(|one| &one.process.config).collect();
+    let belong = in_target_cluster(&configs, &[]);
+    let mut belonging = on_node.iter().zip(belong).filter(|(_, belongs)| *belongs);
     belonging.any(|(one, _)| one.name == pod.name)
 }
 

@@ -5,20 +5,20 @@ use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::model::objects::node_label;
-use crate::model::{ApiObjects, Discovered, Runs, host_addresses};
+use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
 /// Nodes that say by label that they carry etcd: RKE1 (a container), k3s with embedded etcd (in its
 /// own process).
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let nodes: Vec<&Node> = objects
         .nodes
         .iter()
-        .filter(|node| carries_etcd(node))
+        .filter(|node| has_etcd_role(node))
         .collect();
     if nodes.is_empty() {
         return None;
     }
-    let (distribution, what) = if objects.any_kubelet("+k3s") {
+    let (distribution, what) = if objects.any_version_contains("+k3s") {
         (
             Some(Distribution::K3s),
             "embedded in k3s on the nodes with the etcd role",
@@ -34,7 +34,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     } else {
         (None, "services on the nodes with the etcd role")
     };
-    let mut found = Discovered::without_pods(what, Runs::Nodes);
+    let mut found = EtcdDeployment::without_pods(what, Placement::Nodes);
     found.distribution = distribution;
     found.endpoints = endpoints_on(&nodes);
     Some(found)
@@ -45,7 +45,7 @@ fn annotation<'a>(node: &'a Node, name: &str) -> Option<&'a String> {
 }
 
 /// Whether a node bears the etcd role.
-pub(crate) fn carries_etcd(node: &Node) -> bool {
+pub(crate) fn has_etcd_role(node: &Node) -> bool {
     node_label(node, "node-role.kubernetes.io/etcd").is_some_and(|value| value != "false")
 }
 

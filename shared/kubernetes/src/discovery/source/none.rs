@@ -1,29 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use super::node_service::{control_plane, endpoints_on};
-use crate::model::objects::{kubelet, node_label};
-use crate::model::{ApiObjects, Discovered, Runs};
+use crate::model::objects::{kubelet_version, node_label};
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
 /// Marks of those who keep the control plane, and etcd with it, to themselves.
-const MANAGED: &[(Mark, &str)] = &[
-    (Mark::Version("-eks-"), "Amazon EKS"),
-    (Mark::Version("-gke."), "Google GKE"),
-    (Mark::Label("kubernetes.azure.com/cluster"), "Azure AKS"),
-    (Mark::Label("doks.digitalocean.com/node-id"), "DigitalOcean"),
+const MANAGED: &[(Marker, &str)] = &[
+    (Marker::Version("-eks-"), "Amazon EKS"),
+    (Marker::Version("-gke."), "Google GKE"),
+    (Marker::Label("kubernetes.azure.com/cluster"), "Azure AKS"),
     (
-        Mark::Label("ibm-cloud.kubernetes.io/worker-id"),
+        Marker::Label("doks.digitalocean.com/node-id"),
+        "DigitalOcean",
+    ),
+    (
+        Marker::Label("ibm-cloud.kubernetes.io/worker-id"),
         "IBM Cloud",
     ),
-    (Mark::Label("k8s.scaleway.com/pool"), "Scaleway Kapsule"),
+    (Marker::Label("k8s.scaleway.com/pool"), "Scaleway Kapsule"),
     (
-        Mark::Label("oci.oraclecloud.com/fault-domain"),
+        Marker::Label("oci.oraclecloud.com/fault-domain"),
         "Oracle OKE",
     ),
-    (Mark::Label("lke.linode.com/pool-id"), "Linode LKE"),
+    (Marker::Label("lke.linode.com/pool-id"), "Linode LKE"),
 ];
 
 #[derive(Clone, Copy)]
-enum Mark {
+enum Marker {
     Version(&'static str),
     Label(&'static str),
 }
@@ -31,8 +34,8 @@ enum Mark {
 /// The cloud provider that runs this cluster's control plane, if there is one.
 pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
     let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
-        Mark::Version(part) => objects.any_kubelet(part),
-        Mark::Label(label) => objects
+        Marker::Version(part) => objects.any_version_contains(part),
+        Marker::Label(label) => objects
             .nodes
             .iter()
             .any(|node| node_label(node, label).is_some()),
@@ -42,10 +45,10 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
 
 /// What is left: why there is none to see, as far as the objects tell it; else the control plane's
 /// nodes on etcd's usual port.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
     let nowhere = |what: String, note: String| {
-        let mut found = Discovered::without_pods(what, Runs::Nowhere);
+        let mut found = EtcdDeployment::without_pods(what, Placement::Nowhere);
         found.notes.push(note);
         Some(found)
     };
@@ -67,7 +70,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
             "this is MicroK8s, whose datastore is dqlite, not etcd".to_owned(),
         );
     }
-    if objects.any_kubelet("+k3s") {
+    if objects.any_version_contains("+k3s") {
         // Embedded etcd labels its nodes; without the label it is sqlite or an external store.
         return nowhere(
             "k3s without embedded etcd".to_owned(),
@@ -76,7 +79,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
                 .to_owned(),
         );
     }
-    if objects.any_kubelet("+k0s") && control_plane(objects).is_empty() {
+    if objects.any_version_contains("+k0s") && control_plane(objects).is_empty() {
         return nowhere(
             "on k0s controllers".to_owned(),
             "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
@@ -86,7 +89,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     }
     let nodes = control_plane(objects);
     if nodes.is_empty() {
-        let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet).collect();
+        let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet_version).collect();
         let note = if kubelets.is_empty() {
             "the cluster has no nodes that could run etcd".to_owned()
         } else {
@@ -97,9 +100,9 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         };
         return nowhere("not visible through the Kubernetes API".to_owned(), note);
     }
-    let mut found = Discovered::without_pods(
+    let mut found = EtcdDeployment::without_pods(
         "assumed to be a service on the control plane nodes",
-        Runs::Nodes,
+        Placement::Nodes,
     );
     found.endpoints = endpoints_on(&nodes);
     Some(found)

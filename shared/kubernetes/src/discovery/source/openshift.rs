@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::objects::has_label;
-use crate::model::{ApiObjects, Discovered, Runs, etcd_pod};
+use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
 /// OpenShift and OKD 4: static pods in openshift-etcd; guard, installer and pruner pods lie beside
 /// them (openshift/cluster-etcd-operator bindata/etcd/pod.yaml).
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let pods: Vec<_> = objects
         .pods
         .iter()
@@ -16,13 +16,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     if pods.is_empty() {
         return None;
     }
-    let found = Discovered::of_pods(
+    let found = EtcdDeployment::from_pods(
         "static pods of OpenShift's etcd operator",
-        Runs::StaticPods,
+        Placement::StaticPods,
         pods,
         2379,
     );
-    Some(found.noted(
+    Some(found.with_note(
         "the cluster-etcd-operator manages these members; check its conditions with `oc get etcd \
          cluster -o yaml`",
     ))

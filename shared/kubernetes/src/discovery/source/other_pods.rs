@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::model::objects::has_label;
-use crate::model::{ApiObjects, Discovered, EtcdPod, Runs, etcd_pod};
+use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
 /// Who makes etcd pods, told by a label or annotation that its own pods bear.
-const MAKERS: &[(&str, &str)] = &[
+const CONTROLLERS: &[(&str, &str)] = &[
     // openshift/hypershift: the namespace of a hosted control plane.
     (
         "hypershift.openshift.io/hosted-control-plane",
@@ -28,7 +28,7 @@ const MAKERS: &[(&str, &str)] = &[
 ];
 
 /// Pods of a StatefulSet or an operator: hosted control planes keep the etcd of OTHER clusters so.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut groups: BTreeMap<(String, String), Vec<(&Pod, EtcdPod)>> = BTreeMap::new();
     for pod in objects.pods.iter().filter(|pod| !is_api_server(pod)) {
         if let Some(etcd) = etcd_pod(pod) {
@@ -41,7 +41,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         .map(|(namespace, owner)| format!("{owner} in namespace {namespace}"))
         .collect();
     if groups.len() > 1 {
-        let mut found = Discovered::without_pods("several etcd clusters in pods", Runs::Nowhere);
+        let mut found =
+            EtcdDeployment::without_pods("several etcd clusters in pods", Placement::Nowhere);
         found.notes.push(format!(
             "this cluster hosts {} etcd clusters, and its API server uses none of them: {}; \
              choose one with `--namespace NAMESPACE`",
@@ -51,13 +52,15 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
         return Some(found);
     }
     let ((namespace, owner), pods) = groups.into_iter().next()?;
-    let maker = pods.first().and_then(|(pod, _)| maker(pod));
-    let what = match maker {
-        Some(maker) => format!("pods managed by {maker} ({owner} in namespace {namespace})"),
+    let controller = pods.first().and_then(|(pod, _)| controller(pod));
+    let what = match controller {
+        Some(controller) => {
+            format!("pods managed by {controller} ({owner} in namespace {namespace})")
+        }
         None => format!("pods of {owner} in namespace {namespace}"),
     };
     let etcd = pods.into_iter().map(|(_, etcd)| etcd).collect();
-    Some(Discovered::of_pods(what, Runs::Pods, etcd, 2379))
+    Some(EtcdDeployment::from_pods(what, Placement::Pods, etcd, 2379))
 }
 
 fn is_api_server(pod: &Pod) -> bool {
@@ -73,14 +76,14 @@ fn owner(pod: &Pod) -> String {
         .unwrap_or_else(|| "no controller".to_owned())
 }
 
-fn maker(pod: &Pod) -> Option<&'static str> {
+fn controller(pod: &Pod) -> Option<&'static str> {
     let labels = pod.metadata.labels.as_ref();
     let annotations = pod.metadata.annotations.as_ref();
-    MAKERS
+    CONTROLLERS
         .iter()
         .find(|(mark, _)| {
             labels.is_some_and(|l| l.contains_key(*mark))
                 || annotations.is_some_and(|a| a.contains_key(*mark))
         })
-        .map(|(_, maker)| *maker)
+        .map(|(_, controller)| *controller)
 }

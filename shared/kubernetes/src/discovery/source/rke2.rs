@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::model::{ApiObjects, Discovered, Runs, etcd_pod};
+use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
 /// RKE2: static pods labelled like kubeadm's, whose flags are in a file of the node
 /// (rancher/rke2 pkg/podexecutor; annotation `etcd.k3s.io/initial`).
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let pods: Vec<_> = objects
         .labelled("kube-system", "component", "etcd")
         .filter(|pod| {
             let annotations = pod.metadata.annotations.as_ref();
             annotations.is_some_and(|a| a.contains_key("etcd.k3s.io/initial"))
-                || objects.any_kubelet("+rke2")
+                || objects.any_version_contains("+rke2")
         })
         .filter_map(etcd_pod)
         .collect();
     if pods.is_empty() {
         return None;
     }
-    Some(Discovered::of_pods(
+    Some(EtcdDeployment::from_pods(
         "RKE2 static pods",
-        Runs::StaticPods,
+        Placement::StaticPods,
         pods,
         2379,
     ))

@@ -2,10 +2,10 @@
 
 use super::node_service::{control_plane, endpoints_on};
 use crate::model::objects::os_image;
-use crate::model::{ApiObjects, Discovered, Runs};
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
 /// Talos: a service of the control-plane machines, no pod.
-pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if !objects
         .nodes
         .iter()
@@ -13,9 +13,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<Discovered> {
     {
         return None;
     }
-    let mut found = Discovered::without_pods("a service on the Talos machines", Runs::Nodes);
+    let mut found =
+        EtcdDeployment::without_pods("a service on the Talos machines", Placement::Nodes);
     found.endpoints = endpoints_on(&control_plane(objects));
-    Some(found.noted(
+    Some(found.with_note(
         "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
          and list the members with `talosctl etcd members`",
     ))

@@ -20,12 +20,12 @@ pub struct Etcdctl {
 
 impl Etcdctl {
     /// The words of a command for one endpoint.
-    pub fn words(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
-        let mut words = vec!["etcdctl".to_owned()];
+    pub fn command_line(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
+        let mut command_line = vec!["etcdctl".to_owned()];
         let mut flag = |name: &str, value: String| {
             let variable = format!("ETCDCTL_{}", name.to_ascii_uppercase().replace('-', "_"));
             if !self.environment.contains_key(&variable) {
-                words.push(format!("--{name}={value}"));
+                command_line.push(format!("--{name}={value}"));
             }
         };
         flag("endpoints", endpoint.to_owned());
@@ -37,15 +37,15 @@ impl Etcdctl {
         flag("dial-timeout", go_duration(self.dial_timeout));
         flag("command-timeout", go_duration(self.command_timeout));
         flag("write-out", "json".to_owned());
-        words.extend(command.iter().map(|word| (*word).to_owned()));
-        words
+        command_line.extend(command.iter().map(|word| (*word).to_owned()));
+        command_line
     }
 }
 
 /// Whom the etcdctl of a pod asks whatever it is told: it refuses `--endpoints` where the variable is
 /// set. Another member's answer would be taken for a sign of life of this one. `own` is whether the
 /// endpoint is that of the pod itself, which its loopback leads to as well.
-pub fn asks_another<'a>(
+pub fn conflicting_endpoints<'a>(
     environment: &'a BTreeMap<String, String>,
     endpoint: &Endpoint,
     own: bool,
@@ -83,13 +83,13 @@ mod tests {
         for (set, own, another) in cases {
             let set = set.map(|set| ("ETCDCTL_ENDPOINTS".to_owned(), set.to_owned()));
             let environment = set.into_iter().collect();
-            let got = asks_another(&environment, &endpoint, own).is_some();
+            let got = conflicting_endpoints(&environment, &endpoint, own).is_some();
             assert_eq!(got, another, "{environment:?} {own}");
         }
     }
 
     #[test]
-    fn a_flag_that_a_variable_says_is_left_out() {
+    fn a_flag_is_omitted_if_its_variable_is_set() {
         let etcdctl = Etcdctl {
             files: Some(["/ca", "/cert", "/key"].map(str::to_owned)),
             environment: BTreeMap::from([("ETCDCTL_CACERT".to_owned(), "/x".to_owned())]),
@@ -98,7 +98,7 @@ mod tests {
         };
         assert_eq!(
             etcdctl
-                .words("https://a:2379", &["member", "list"])
+                .command_line("https://a:2379", &["member", "list"])
                 .join(" "),
             "etcdctl --endpoints=https://a:2379 --cert=/cert --key=/key --dial-timeout=2000ms \
              --command-timeout=5000ms --write-out=json member list"

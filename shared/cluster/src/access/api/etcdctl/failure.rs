@@ -14,7 +14,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         .map(str::trim)
         .find(|line| !line.is_empty() && !line.starts_with('{'))
         .unwrap_or(&output.message);
-    let said = last.trim_start_matches("Error: ").to_owned();
+    let summary = last.trim_start_matches("Error: ").to_owned();
     if output.code.is_none() {
         return ProbeError {
             kind: ProbeErrorKind::Other,
@@ -44,14 +44,14 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     ];
     let kind = classes
         .iter()
-        .find(|(words, _)| text.contains(words))
+        .find(|(phrase, _)| text.contains(phrase))
         .map_or(ProbeErrorKind::Other, |(_, kind)| *kind);
     let message = match kind {
         ProbeErrorKind::Refused => EtcdError::Refused {
             endpoint: endpoint.to_owned(),
         }
         .to_string(),
-        _ => format!("{endpoint} by etcdctl in its pod: {said}"),
+        _ => format!("{endpoint} by etcdctl in its pod: {summary}"),
     };
     ProbeError { kind, message }
 }

@@ -9,35 +9,35 @@ use serde::{Deserialize, Deserializer};
 /// Whole numbers as etcdctl writes them: bare decimals (ids above 2^53 among them, which must not
 /// pass through a float), quoted where protobuf's own JSON is used. Absent is zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Whole(i128);
+struct Integer(i128);
 
-impl<'de> Deserialize<'de> for Whole {
+impl<'de> Deserialize<'de> for Integer {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either;
-        impl Visitor<'_> for Either {
-            type Value = Whole;
+        struct IntegerVisitor;
+        impl Visitor<'_> for IntegerVisitor {
+            type Value = Integer;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a whole number")
             }
 
-            fn visit_u64<E>(self, value: u64) -> Result<Whole, E> {
-                Ok(Whole(i128::from(value)))
+            fn visit_u64<E>(self, value: u64) -> Result<Integer, E> {
+                Ok(Integer(i128::from(value)))
             }
 
-            fn visit_i64<E>(self, value: i64) -> Result<Whole, E> {
-                Ok(Whole(i128::from(value)))
+            fn visit_i64<E>(self, value: i64) -> Result<Integer, E> {
+                Ok(Integer(i128::from(value)))
             }
 
-            fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Whole, E> {
-                value.parse().map(Whole).map_err(E::custom)
+            fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Integer, E> {
+                value.parse().map(Integer).map_err(E::custom)
             }
         }
-        deserializer.deserialize_any(Either)
+        deserializer.deserialize_any(IntegerVisitor)
     }
 }
 
-impl Whole {
+impl Integer {
     fn id(self) -> u64 {
         u64::try_from(self.0).unwrap_or_default()
     }
@@ -51,12 +51,12 @@ impl Whole {
 #[serde(default)]
 struct Header {
     #[serde(alias = "clusterId")]
-    cluster_id: Whole,
+    cluster_id: Integer,
     #[serde(alias = "memberId")]
-    member_id: Whole,
-    revision: Whole,
+    member_id: Integer,
+    revision: Integer,
     #[serde(alias = "raftTerm")]
-    raft_term: Whole,
+    raft_term: Integer,
 }
 
 impl From<Header> for ResponseHeader {
@@ -71,7 +71,7 @@ impl From<Header> for ResponseHeader {
 }
 
 #[derive(Deserialize)]
-struct Of<T> {
+struct EndpointEntry<T> {
     #[serde(rename = "Endpoint", default)]
     endpoint: String,
     #[serde(alias = "Status", alias = "HashKV")]
@@ -79,8 +79,8 @@ struct Of<T> {
 }
 
 /// The entry of one endpoint in a list of several.
-fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
-    let all: Vec<Of<T>> = read(text)?;
+fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
+    let all: Vec<EndpointEntry<T>> = read(text)?;
     let alone = all.len() == 1;
     all.into_iter()
         .find(|entry| alone || entry.endpoint.trim_end_matches('/') == endpoint)
@@ -89,7 +89,7 @@ fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Resu
 }
 
 /// Whether the output of `endpoint status` or `endpoint hashkv` has an entry for exactly this endpoint.
-pub fn lists(text: &str, endpoint: &str) -> bool {
+pub fn has_entry(text: &str, endpoint: &str) -> bool {
     read::<Vec<serde_json::Value>>(text)
         .is_ok_and(|all| all.iter().any(|entry| entry["Endpoint"] == endpoint))
 }
@@ -121,13 +121,13 @@ fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
 struct StatusJson {
     header: Header,
     version: String,
-    db_size: Whole,
-    db_size_in_use: Whole,
-    db_size_quota: Whole,
-    leader: Whole,
-    raft_index: Whole,
-    raft_term: Whole,
-    raft_applied_index: Whole,
+    db_size: Integer,
+    db_size_in_use: Integer,
+    db_size_quota: Integer,
+    leader: Integer,
+    raft_index: Integer,
+    raft_term: Integer,
+    raft_applied_index: Integer,
     errors: Option<Vec<String>>,
     is_learner: Option<bool>,
     storage_version: String,
@@ -138,7 +138,7 @@ struct StatusJson {
 /// # Errors
 /// One sentence.
 pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
-    let status: StatusJson = of_endpoint(text, endpoint)?;
+    let status: StatusJson = entry_for(text, endpoint)?;
     Ok(Status {
         header: status.header.into(),
         version: status.version,
@@ -159,7 +159,7 @@ pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
 #[serde(default)]
 struct MemberJson {
     #[serde(rename = "ID", alias = "id")]
-    id: Whole,
+    id: Integer,
     name: Option<String>,
     #[serde(rename = "peerURLs", alias = "peer_urls")]
     peer_urls: Option<Vec<String>>,
@@ -212,7 +212,7 @@ pub fn parse_read(text: &str) -> Result<ReadProbe, String> {
 #[serde(default)]
 struct AlarmJson {
     #[serde(rename = "memberID", alias = "member_id")]
-    member_id: Whole,
+    member_id: Integer,
     alarm: serde_json::Value,
 }
 
@@ -246,9 +246,9 @@ pub fn parse_alarms(text: &str) -> Result<Vec<Alarm>, String> {
 #[serde(default)]
 struct HashJson {
     header: Header,
-    hash: Whole,
+    hash: Integer,
     #[serde(alias = "compactRevision")]
-    compact_revision: Whole,
+    compact_revision: Integer,
 }
 
 /// `endpoint hashkv --rev REVISION -w json`.
@@ -256,7 +256,7 @@ struct HashJson {
 /// # Errors
 /// One sentence.
 pub fn parse_hash_kv(text: &str, endpoint: &str, revision: i64) -> Result<HashKv, String> {
-    let hash: HashJson = of_endpoint(text, endpoint)?;
+    let hash: HashJson = entry_for(text, endpoint)?;
     Ok(HashKv {
         header: hash.header.into(),
         revision,
@@ -277,8 +277,11 @@ mod tests {
             [true, false, false]
         );
         let status = r#"[{"Endpoint":"a","Status":{}}]"#;
-        assert_eq!(["a", "b"].map(|name| lists(status, name)), [true, false]);
-        assert!(!lists("", "a") && !is_healthy("null", "a"));
+        assert_eq!(
+            ["a", "b"].map(|name| has_entry(status, name)),
+            [true, false]
+        );
+        assert!(!has_entry("", "a") && !is_healthy("null", "a"));
     }
 
     // Ids above 2^53, as 3.4 and 3.5 write them; the same quoted.
@@ -316,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn alarms_and_hashes_are_read_and_rubbish_is_an_error() {
+    fn alarms_and_hashes_are_parsed_and_invalid_output_is_an_error() {
         let alarms = r#"{"header":{},"alarms":[{"memberID":18446744073709551614,"alarm":2},{"memberID":3,"alarm":"NOSPACE"}]}"#;
         let read = parse_alarms(alarms).unwrap();
         assert_eq!(read[0].member_id, MemberId(u64::MAX - 1));

@@ -11,4 +11,4 @@ mod runner;
 pub use command::Etcdctl;
 pub use failure::failure;
 pub use json::{parse_alarms, parse_hash_kv, parse_member_list, parse_read, parse_status};
-pub use runner::{EtcdctlAnswers, PodAsker};
+pub use runner::{EtcdctlAnswers, PodEtcdctl};

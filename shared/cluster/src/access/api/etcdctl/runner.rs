@@ -11,19 +11,19 @@ use diagnosis::model::{
 use etcd_api::config::endpoints_of;
 use etcd_api::{Endpoint, alarms_of};
 use futures_util::future::join;
-use kubernetes::pods::{ExecOutput, Execution, exec};
+use kubernetes::pods::{ContainerRef, ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use tokio::sync::OnceCell;
 
-use super::command::asks_another;
+use super::command::conflicting_endpoints;
 use super::{Etcdctl, failure, json};
 
 /// What the API server, the kubelet and the runtime take for an exec beside the program itself.
-const OVERHEAD: Duration = Duration::from_secs(8);
+const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
 /// Asks members by the etcdctl of their own pods; one whose pod does not run, by another's.
 #[derive(Clone)]
-pub struct PodAsker {
+pub struct PodEtcdctl {
     target: Arc<KubeTarget>,
     pods: Vec<EtcdPod>,
     dial_timeout: Duration,
@@ -60,7 +60,7 @@ pub struct EtcdctlAnswers {
     pub alarms: Probe<Vec<Alarm>>,
 }
 
-impl PodAsker {
+impl PodEtcdctl {
     /// By the pods that run.
     pub fn new(
         target: Arc<KubeTarget>,
@@ -70,7 +70,11 @@ impl PodAsker {
     ) -> Self {
         Self {
             target,
-            pods: pods.iter().filter(|pod| pod.runs()).cloned().collect(),
+            pods: pods
+                .iter()
+                .filter(|pod| pod.is_running())
+                .cloned()
+                .collect(),
             dial_timeout,
             command_timeout,
             batch: Arc::default(),
@@ -79,7 +83,7 @@ impl PodAsker {
 
     /// The same pods, without the answers that they have already given.
     #[must_use]
-    pub fn afresh(&self) -> Self {
+    pub fn without_cache(&self) -> Self {
         Self {
             batch: Arc::default(),
             ..self.clone()
@@ -93,19 +97,19 @@ impl PodAsker {
         command: &[&str],
         timeout: Duration,
     ) -> Result<(), ProbeError> {
-        let patient = Self {
+        let with_timeout = Self {
             command_timeout: timeout,
             ..self.clone()
         };
-        match patient.tell(endpoint, command, |_| Ok(())).await {
+        match with_timeout.query(endpoint, command, |_| Ok(())).await {
             Probe::Failed { error } => Err(error),
             _ => Ok(()),
         }
     }
 
     /// Everything of one endpoint. The commands run at once.
-    pub async fn ask(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
-        let list = self.tell(endpoint, &["member", "list"], json::parse_member_list);
+    pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
+        let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.state(endpoint), list);
         // One that answers the stricter read answers the other, too.
@@ -126,7 +130,7 @@ impl PodAsker {
             }
             _ => {
                 let command: &[&str] = &["get", "--consistency=s", "health"];
-                self.tell(endpoint, command, json::parse_read).await
+                self.query(endpoint, command, json::parse_read).await
             }
         };
         EtcdctlAnswers {
@@ -161,13 +165,13 @@ impl PodAsker {
             );
         }
         tokio::join!(
-            self.tell(
+            self.query(
                 endpoint,
                 &["endpoint", "status"],
                 |text| json::parse_status(text, &name)
             ),
-            self.tell(endpoint, &["get", "health"], json::parse_read),
-            self.tell(endpoint, &["alarm", "list"], json::parse_alarms),
+            self.query(endpoint, &["get", "health"], json::parse_read),
+            self.query(endpoint, &["alarm", "list"], json::parse_alarms),
         )
     }
 
@@ -185,7 +189,7 @@ impl PodAsker {
             )
         };
         let (statuses, health) = self.batch.overview.get_or_init(query).await;
-        let usable = json::is_healthy(health, name) && json::lists(statuses, name);
+        let usable = json::is_healthy(health, name) && json::has_entry(statuses, name);
         json::parse_status(statuses, name).ok().filter(|_| usable)
     }
 
@@ -204,7 +208,7 @@ impl PodAsker {
             )
         };
         let (at, hashes) = self.batch.hashes.get_or_init(query).await;
-        let usable = *at == revision && json::lists(hashes, name);
+        let usable = *at == revision && json::has_entry(hashes, name);
         json::parse_hash_kv(hashes, name, revision)
             .ok()
             .filter(|_| usable)
@@ -231,9 +235,9 @@ impl PodAsker {
             dial_timeout: BATCH_TIMEOUT,
             command_timeout: BATCH_TIMEOUT,
         };
-        let words = etcdctl.words(&endpoints.join(","), command);
+        let command_line = etcdctl.command_line(&endpoints.join(","), command);
         // This pod's node may be the one that has failed.
-        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &words)).await {
+        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &command_line)).await {
             Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
             _ => String::new(),
         }
@@ -247,13 +251,13 @@ impl PodAsker {
             return Probe::answered(hash, began.elapsed());
         }
         let rev = format!("--rev={revision}");
-        self.tell(endpoint, &["endpoint", "hashkv", &rev], |text| {
+        self.query(endpoint, &["endpoint", "hashkv", &rev], |text| {
             json::parse_hash_kv(text, &name, revision)
         })
         .await
     }
 
-    async fn tell<T>(
+    async fn query<T>(
         &self,
         endpoint: &Endpoint,
         command: &[&str],
@@ -267,7 +271,7 @@ impl PodAsker {
             );
         };
         let own = pod.own_hosts().contains(&endpoint.host);
-        if let Some(other) = asks_another(&pod.environment, endpoint, own) {
+        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, own) {
             return Probe::failed(
                 ProbeErrorKind::Other,
                 format!(
@@ -289,9 +293,9 @@ impl PodAsker {
                 self.command_timeout.min(self.dial_timeout)
             },
         };
-        match self.run(pod, &etcdctl.words(&name, command)).await {
+        match self.run(pod, &etcdctl.command_line(&name, command)).await {
             // A node that is off, say: nothing is known of the member there.
-            Err(error) if is_away(&error) => {
+            Err(error) if is_kubelet_unreachable(&error) => {
                 Probe::failed(ProbeErrorKind::NoRoute, error.to_string())
             }
             Err(error) => Probe::failed(ProbeErrorKind::Other, error.to_string()),
@@ -307,15 +311,15 @@ impl PodAsker {
         }
     }
 
-    async fn run(&self, pod: &EtcdPod, words: &[String]) -> Result<ExecOutput, KubeError> {
-        let at = Execution {
+    async fn run(&self, pod: &EtcdPod, command_line: &[String]) -> Result<ExecOutput, KubeError> {
+        let at = ContainerRef {
             namespace: &pod.namespace,
             pod: &pod.name,
             container: &pod.container,
         };
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let deadline = self.dial_timeout + self.command_timeout + OVERHEAD;
-        exec(&self.target, &at, &words, deadline).await
+        let command_line: Vec<&str> = command_line.iter().map(String::as_str).collect();
+        let deadline = self.dial_timeout + self.command_timeout + EXEC_OVERHEAD;
+        exec(&self.target, &at, &command_line, deadline).await
     }
 
     /// The pod at the endpoint's address, else any that runs.
@@ -329,7 +333,7 @@ impl PodAsker {
 }
 
 /// Whether the API server did not get through to the pod's kubelet.
-fn is_away(error: &KubeError) -> bool {
+fn is_kubelet_unreachable(error: &KubeError) -> bool {
     matches!(error, KubeError::TimedOut { .. })
         || matches!(error, KubeError::Answered { message, .. }
             if message.contains("error dialing backend"))

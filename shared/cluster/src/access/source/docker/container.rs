@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn etcd_containers_are_told_from_helpers() {
+    fn only_etcd_server_containers_match() {
         let cases = [
             (
                 json!({"Names": ["/etcd2"], "Command": "sh -c 'exec etcd grpc-proxy start --a'"}),

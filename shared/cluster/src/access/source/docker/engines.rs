@@ -10,7 +10,7 @@ use diagnosis::model::{
     EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
 };
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_of, of_one_cluster, parse_config_file};
+use etcd_api::config::{endpoints_of, in_target_cluster, parse_config_file};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -21,7 +21,7 @@ use super::container::{
 };
 use crate::access::args::DockerHostArg;
 use crate::access::nodes::silent_hosts::SilentHosts;
-use crate::access::nodes::{Arrival, client_certificate};
+use crate::access::nodes::{SourceResult, client_certificate};
 use crate::access::settings::named::NamedNode;
 
 /// Lines of a container's log that the diagnosis reads: a crash loop's last life with its panic
@@ -57,7 +57,7 @@ impl EngineTarget {
 }
 
 /// What the first look at a container tells, before its log is read.
-pub struct FirstLook {
+pub struct ContainerConfig {
     /// etcd's configuration.
     pub config: EtcdConfig,
     /// Client certificates out of the container.
@@ -71,7 +71,7 @@ pub fn targets(
     hosts: &[DockerHostArg],
     context: Option<&str>,
     nodes: &[(String, String)],
-    connecting: Duration,
+    connect_timeout: Duration,
     deadline: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
     let mut wanted: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
@@ -116,7 +116,7 @@ pub fn targets(
             ..environment.clone()
         };
         let resolved = resolve(&options, &environment)?;
-        let engine = Engine::connecting_within(&resolved.endpoint, connecting)?;
+        let engine = Engine::connecting_within(&resolved.endpoint, connect_timeout)?;
         let engine = engine.with_deadline(deadline);
         targets.push(EngineTarget {
             node,
@@ -189,9 +189,9 @@ fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
 }
 
 /// The containers of the cluster that is meant, and the names of those of another one on the same nodes.
-fn of_the_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
+fn split_by_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
     let configs: Vec<EtcdConfig> = found.iter().map(config_from_inspect).collect();
-    let belong = of_one_cluster(&configs.iter().collect::<Vec<_>>(), ports);
+    let belong = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
     let (mut own, mut others) = (Vec::new(), Vec::new());
     for (inspect, belongs) in found.into_iter().zip(belong) {
         if belongs {
@@ -205,7 +205,7 @@ fn of_the_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>)
 
 /// How engines are asked.
 #[derive(Clone)]
-pub struct Asking {
+pub struct DiscoveryOptions {
     /// Fetch the client certificates out of the containers.
     pub read_certificates: bool,
     /// Time allowed for a connection.
@@ -224,23 +224,24 @@ pub struct Asking {
 /// they arrive; both close when every engine has answered or given up.
 pub fn spawn(
     targets: Vec<EngineTarget>,
-    asking: &Asking,
-    looks: &mpsc::UnboundedSender<FirstLook>,
-    processes: &mpsc::UnboundedSender<Arrival<ProcessObservation>>,
+    options: &DiscoveryOptions,
+    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     for target in targets {
-        let asking = asking.clone();
-        let looks = looks.clone();
+        let options = options.clone();
+        let config_channel = config_channel.clone();
         let processes = processes.clone();
         tokio::spawn(async move {
             let place = target.engine.host().to_owned();
             // Connection and calls have their own bounds (see `targets`): a busy node takes its time, and
             // what it knows is the cause that is looked for. A dead one does not hold up the report.
             let began = Instant::now();
-            let found = etcd_containers(&target.engine, asking.label.as_deref());
+            let found = etcd_containers(&target.engine, options.label.as_deref());
             // A firewall may refuse etcd's port alone, and at once: ssh gets its time all the same.
-            let least = tokio::time::sleep(asking.dial_timeout);
-            let given_up = async { tokio::join!(asking.silent.heard(&place), least) };
+            let minimum_wait = tokio::time::sleep(options.dial_timeout);
+            let given_up =
+                async { tokio::join!(options.silent.wait_until_silent(&place), minimum_wait) };
             let found = tokio::select! {
                 found = found => found,
                 _ = given_up => Err(EngineError::TimedOut {
@@ -249,9 +250,9 @@ pub fn spawn(
                     seconds: began.elapsed().as_secs(),
                 }),
             };
-            let found = found.map(|found| match asking.with_neighbours {
+            let found = found.map(|found| match options.with_neighbours {
                 true => (found, Vec::new()),
-                false => of_the_cluster(found, &asking.ports),
+                false => split_by_cluster(found, &options.ports),
             });
             match found {
                 Ok((found, others)) if found.is_empty() => {
@@ -260,16 +261,23 @@ pub fn spawn(
                         why += &format!(" except for another etcd cluster ({})", others.join(", "));
                     }
                     let error = ShownError::unknown(why);
-                    let _ = processes.send(Arrival::Missing { place, error });
+                    let _ = processes.send(SourceResult::Missing { place, error });
                 }
                 Ok((found, _)) => {
                     for inspect in found {
-                        let certificates = asking.read_certificates;
-                        look_at(&target, inspect, certificates, &looks, &processes).await;
+                        let certificates = options.read_certificates;
+                        observe_container(
+                            &target,
+                            inspect,
+                            certificates,
+                            &config_channel,
+                            &processes,
+                        )
+                        .await;
                     }
                 }
                 Err(error) => {
-                    let _ = processes.send(Arrival::Missing {
+                    let _ = processes.send(SourceResult::Missing {
                         place,
                         error: error.into(),
                     });
@@ -282,32 +290,32 @@ pub fn spawn(
 /// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
 /// After the first certificate, the other engines get `patience` to confirm it. Every engine has
 /// deadlines of its own, so without any look this ends when the last of them has given up.
-pub async fn first(
-    looks: &mut mpsc::UnboundedReceiver<FirstLook>,
-    patience: Duration,
+pub async fn collect_endpoints(
+    config_channel: &mut mpsc::UnboundedReceiver<ContainerConfig>,
+    confirm_timeout: Duration,
 ) -> (Vec<Endpoint>, Option<TlsMaterial>) {
     let mut seeds: Vec<Endpoint> = Vec::new();
     let mut found: Vec<TlsMaterial> = Vec::new();
     let mut deadline: Option<Instant> = None;
     loop {
-        let look = match deadline {
-            Some(at) => timeout_at(at, looks.recv()).await.unwrap_or(None),
-            None => looks.recv().await,
+        let container = match deadline {
+            Some(at) => timeout_at(at, config_channel.recv()).await.unwrap_or(None),
+            None => config_channel.recv().await,
         };
-        let Some(look) = look else { break };
-        for endpoint in endpoints_of(&look.config) {
+        let Some(container) = container else { break };
+        for endpoint in endpoints_of(&container.config) {
             if !seeds.contains(&endpoint) {
                 seeds.push(endpoint);
             }
         }
-        found.extend(look.tls);
+        found.extend(container.tls);
         let wait = if seeds.is_empty() {
             None
         } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
             Some(GRACE)
         } else {
             let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
-            is_usable.then_some(patience)
+            is_usable.then_some(confirm_timeout)
         };
         let limit = wait.map(|wait| Instant::now() + wait);
         deadline = deadline.into_iter().chain(limit).min();
@@ -316,18 +324,18 @@ pub async fn first(
     (seeds, best.map(|index| found.swap_remove(index)))
 }
 
-async fn look_at(
+async fn observe_container(
     target: &EngineTarget,
     inspect: Value,
     read_certificates: bool,
-    looks: &mpsc::UnboundedSender<FirstLook>,
-    processes: &mpsc::UnboundedSender<Arrival<ProcessObservation>>,
+    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     let host = target.engine.host();
     let mut process = process_from_inspect(&inspect, host);
     process.node.clone_from(&target.node);
     let id = process.id.clone().unwrap_or_default();
-    process.config = settings_in_file(&target.engine, &id, process.config).await;
+    process.config = resolve_config_file(&target.engine, &id, process.config).await;
     let certificates = async {
         if read_certificates {
             read_client_certificate(&target.engine, &id, &inspect, &process.config).await
@@ -340,7 +348,7 @@ async fn look_at(
         async {
             let tls = certificates.await;
             // Sent before the log is there: the members can be asked meanwhile.
-            let _ = looks.send(FirstLook {
+            let _ = config_channel.send(ContainerConfig {
                 config: process.config.clone(),
                 tls: tls.clone(),
             });
@@ -350,12 +358,12 @@ async fn look_at(
     );
     drop(tls);
     process.log = log;
-    let _ = processes.send(Arrival::Found(process));
+    let _ = processes.send(SourceResult::Found(process));
 }
 
 /// The settings that stand in a `--config-file`, where there is one and it can be read: with it etcd
 /// reads neither its other flags nor its environment.
-async fn settings_in_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
+async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
     let Some(path) = config.config_file.clone() else {
         return config;
     };
@@ -430,8 +438,8 @@ async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
             }
             EntryKind::Symlink { target } if target.starts_with('/') => path = target,
             EntryKind::Symlink { target } => {
-                let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-                path = format!("{folder}/{target}");
+                let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+                path = format!("{directory}/{target}");
             }
             _ => return None,
         }
@@ -444,17 +452,20 @@ mod tests {
     use super::*;
 
     /// The engines answer further apart than [`GRACE`], and a last one never does.
-    async fn chosen(arrivals: &[&TlsMaterial], patience: Duration) -> Option<TlsMaterial> {
-        let (sender, mut looks) = mpsc::unbounded_channel();
+    async fn chosen(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
+        let (sender, mut config_channel) = mpsc::unbounded_channel();
         let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
         let engines = async {
             for &tls in arrivals {
                 let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
-                sender.send(FirstLook { config, tls }).unwrap();
+                sender.send(ContainerConfig { config, tls }).unwrap();
                 tokio::time::sleep(GRACE * 2).await;
             }
         };
-        let ((seeds, tls), ()) = tokio::join!(first(&mut looks, patience), engines);
+        let ((seeds, tls), ()) = tokio::join!(
+            collect_endpoints(&mut config_channel, confirm_timeout),
+            engines
+        );
         assert_eq!(seeds.len(), 1);
         tls
     }
@@ -490,8 +501,8 @@ mod tests {
         let main = inspect("etcd1", 2379, 2380);
         let events = inspect("etcd1-events", 2381, 2382);
         let other = vec!["etcd1-events".to_owned()];
-        let both = of_the_cluster(vec![events.clone(), main.clone()], &[]);
+        let both = split_by_cluster(vec![events.clone(), main.clone()], &[]);
         assert_eq!(both, (vec![main], other.clone()));
-        assert_eq!(of_the_cluster(vec![events], &[]), (Vec::new(), other));
+        assert_eq!(split_by_cluster(vec![events], &[]), (Vec::new(), other));
     }
 }

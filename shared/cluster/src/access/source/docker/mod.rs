@@ -5,4 +5,6 @@
 pub mod container;
 mod engines;
 
-pub use engines::{Asking, EngineTarget, FirstLook, first, spawn, targets};
+pub use engines::{
+    ContainerConfig, DiscoveryOptions, EngineTarget, collect_endpoints, spawn, targets,
+};

@@ -3,7 +3,7 @@
 //! Where each distribution keeps etcd's configuration and client certificates.
 
 use diagnosis::model::{Distribution, EtcdConfig};
-use etcd_api::config::{certificate_paths, may_be_one_cluster, of_one_cluster};
+use etcd_api::config::{certificate_paths, in_target_cluster, may_share_cluster};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use machine::systemd::{EtcdService, RancherServer, Unit};
@@ -72,16 +72,16 @@ async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<I
         is_used
             && found
                 .as_ref()
-                .is_none_or(|found| may_be_one_cluster(&found.config, &service.config))
+                .is_none_or(|found| may_share_cluster(&found.config, &service.config))
     });
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
     let configs: Vec<_> = services
         .iter()
         .map(|(_, service)| &service.config)
         .collect();
-    let Some(index) = of_one_cluster(&configs, &[])
+    let Some(index) = in_target_cluster(&configs, &[])
         .iter()
-        .position(|is_meant| *is_meant)
+        .position(|is_target| *is_target)
     else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
         let mut found = found?;
@@ -276,9 +276,9 @@ async fn process(machine: &dyn Machine, search: Search) -> Option<Installation> 
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
     servers.retain(|server| search == Search::Processes || is_service(server));
     let configs: Vec<&EtcdConfig> = servers.iter().map(|server| &server.config).collect();
-    let index = of_one_cluster(&configs, &[])
+    let index = in_target_cluster(&configs, &[])
         .iter()
-        .position(|is_meant| *is_meant)?;
+        .position(|is_target| *is_target)?;
     let server = servers.swap_remove(index);
     let root = format!("/proc/{}/root", server.pid);
     let manifests = machine

@@ -7,7 +7,7 @@ use std::time::Duration;
 use diagnosis::model::{
     Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
 };
-use etcd_api::config::may_be_one_cluster;
+use etcd_api::config::may_share_cluster;
 use futures_util::future::join_all;
 use machine::Machine;
 use machine::systemd::{GUARD_DROP_IN, RancherServer, Unit};
@@ -25,7 +25,7 @@ pub async fn processes(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> Vec<ProcessObservation> {
-    let is_own = |config: &EtcdConfig| may_be_one_cluster(&installation.config, config);
+    let is_own = |config: &EtcdConfig| may_share_cluster(&installation.config, config);
     let (running, ids, pod_logs, mut service) = tokio::join!(
         running_servers(machine),
         machine.list(DOCKER_CONTAINERS),

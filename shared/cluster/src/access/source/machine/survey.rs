@@ -6,15 +6,15 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::{ManifestFolder, ProcessKind, ProcessObservation};
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_of, may_be_one_cluster, of_one_cluster};
+use etcd_api::config::{endpoints_of, in_target_cluster, may_share_cluster};
 use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
 use super::{evidence, host, kubelet, manifest_folder};
-use crate::access::nodes::{Arrival, Installation};
+use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
-use crate::access::source::docker::{Asking, EngineTarget};
+use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
 
 /// Everything that one machine shows of etcd.
 pub struct Survey {
@@ -23,7 +23,7 @@ pub struct Survey {
     pub endpoints: Vec<Endpoint>,
     pub processes: Vec<ProcessObservation>,
     /// Why the Docker engine showed no container, where that matters.
-    pub engine_failure: Option<Arrival<ProcessObservation>>,
+    pub engine_failure: Option<SourceResult<ProcessObservation>>,
     pub manifest_folder: Option<ManifestFolder>,
 }
 
@@ -31,18 +31,18 @@ pub async fn survey(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
     given: &TlsMaterial,
-    asking: Asking,
+    options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
     let (mut survey, host) = tokio::join!(
-        find_processes(machine, installation, given, asking, call_timeout),
+        find_processes(machine, installation, given, options, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },
     );
     let Some((installation, host)) = installation.zip(host) else {
         return survey;
     };
     let is_own = |process: &&mut ProcessObservation| {
-        may_be_one_cluster(&installation.config, &process.config)
+        may_share_cluster(&installation.config, &process.config)
     };
     for process in survey.processes.iter_mut().filter(is_own) {
         let mut host = host.clone();
@@ -66,14 +66,14 @@ async fn find_processes(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
     given: &TlsMaterial,
-    mut asking: Asking,
+    mut options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
     let configured = installation
         .map(Installation::endpoints)
         .unwrap_or_default();
-    asking.ports = configured.iter().map(|endpoint| endpoint.port).collect();
-    asking.read_certificates &= installation.is_none();
+    options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
+    options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
         async { Some(installation?.tls(machine.as_ref(), given).await) },
@@ -86,15 +86,21 @@ async fn find_processes(
         is_named: false,
         engine: engine.with_deadline(call_timeout),
     });
-    let ((looks, mut first_looks), (sender, mut arrivals)) =
+    let ((config_channel, mut config_receiver), (sender, mut arrivals)) =
         (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-    docker::spawn(target.into_iter().collect(), &asking, &looks, &sender);
-    drop((looks, sender));
-    let (_, container_tls) = docker::first(&mut first_looks, asking.dial_timeout).await;
+    docker::spawn(
+        target.into_iter().collect(),
+        &options,
+        &config_channel,
+        &sender,
+    );
+    drop((config_channel, sender));
+    let (_, container_tls) =
+        docker::collect_endpoints(&mut config_receiver, options.dial_timeout).await;
     let (mut processes, mut engine_failure) = (Vec::new(), None);
     while let Some(arrival) = arrivals.recv().await {
         match arrival {
-            Arrival::Found(process) => processes.push(process),
+            SourceResult::Found(process) => processes.push(process),
             missing => engine_failure = Some(missing),
         }
     }
@@ -111,11 +117,11 @@ async fn find_processes(
         }
     }
     let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
-    let is_meant = of_one_cluster(&configs, &asking.ports);
+    let is_target = in_target_cluster(&configs, &options.ports);
     let meant = configs
         .iter()
-        .zip(is_meant)
-        .filter(|(_, is_meant)| *is_meant);
+        .zip(is_target)
+        .filter(|(_, is_target)| *is_target);
     let endpoints: Vec<Endpoint> = meant.flat_map(|(config, _)| endpoints_of(config)).collect();
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),

@@ -18,11 +18,11 @@ use machine::ssh::{Destination, announce_wait, log_in};
 use net::{TlsMaterial, client_config};
 use tokio::time::timeout;
 
-use super::port_probe::Witness;
+use super::port_probe::PortProbe;
 use crate::access::args::SshArg;
 use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, client_certificate, names_in};
 use crate::access::settings::Settings;
-use crate::access::source::docker::Asking;
+use crate::access::source::docker::DiscoveryOptions;
 use crate::access::source::machine::{Search, Survey, find_installation, survey};
 
 /// The most addresses to try from a database, which also holds those of removed members.
@@ -52,7 +52,7 @@ pub struct SshDiscovery<'a> {
     pub settings: &'a Settings,
     /// The certificates that the user gave.
     pub tls: &'a TlsMaterial,
-    pub asking: Asking,
+    pub options: DiscoveryOptions,
     pub connect_timeout: Duration,
 }
 
@@ -61,11 +61,11 @@ impl SshDiscovery<'_> {
     pub async fn run(&self, known: &[(String, String)]) -> Result<Vec<NodeVisit>, ShownError> {
         let targets = targets(&self.settings.ssh, known).map_err(invalid)?;
         self.settings.nodes.forget_failures();
-        let witness = Witness::default();
-        let mut visits = self.visit_all(targets, &witness).await;
+        let port_probe = PortProbe::default();
+        let mut visits = self.visit_all(targets, &port_probe).await;
         if known.is_empty() {
             let targets = self.other_nodes(&visits).await.map_err(invalid)?;
-            for mut visit in self.visit_all(targets, &witness).await {
+            for mut visit in self.visit_all(targets, &port_probe).await {
                 visit.node.is_from_member_list = true;
                 visits.push(visit);
             }
@@ -83,16 +83,16 @@ impl SshDiscovery<'_> {
         Ok(visits)
     }
 
-    async fn visit_all(&self, targets: Vec<SshTarget>, witness: &Witness) -> Vec<NodeVisit> {
+    async fn visit_all(&self, targets: Vec<SshTarget>, port_probe: &PortProbe) -> Vec<NodeVisit> {
         join_all(
             targets
                 .into_iter()
-                .map(|target| self.visit(target, witness)),
+                .map(|target| self.visit(target, port_probe)),
         )
         .await
     }
 
-    async fn visit(&self, target: SshTarget, witness: &Witness) -> NodeVisit {
+    async fn visit(&self, target: SshTarget, port_probe: &PortProbe) -> NodeVisit {
         let SshTarget {
             destination,
             node_name,
@@ -102,7 +102,7 @@ impl SshDiscovery<'_> {
         let machine = match earlier.filter(|machine| machine.check_connection().is_ok()) {
             Some(machine) => Ok(machine),
             None => {
-                let silence = witness.silence(
+                let silence = port_probe.silence(
                     self.settings,
                     address.as_deref().unwrap_or(&destination.host),
                 );
@@ -149,7 +149,7 @@ impl SshDiscovery<'_> {
             (visit.survey, visit.node.installation) = (None, None);
             visit.node.machine = Err(ShownError::unknown(failure).hinted("run the command again"));
         }
-        witness.offer(&visit);
+        port_probe.offer(&visit);
         visit
     }
 
@@ -163,8 +163,8 @@ impl SshDiscovery<'_> {
             find_installation(machine.as_ref(), Search::Processes),
             machine.read_text("/proc/sys/kernel/hostname"),
         );
-        let (asking, limit) = (self.asking.clone(), self.settings.command_timeout);
-        let mut survey = survey(machine, installation.as_ref(), self.tls, asking, limit).await;
+        let (options, limit) = (self.options.clone(), self.settings.command_timeout);
+        let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {
             process.node.clone_from(&name);
             visit.node.names.extend(names_in(&process.config));

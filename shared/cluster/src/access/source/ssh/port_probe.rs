@@ -22,9 +22,9 @@ type ReachedNode = (Arc<dyn Machine>, Vec<Endpoint>);
 
 /// The first node that was reached.
 #[derive(Default)]
-pub(super) struct Witness(watch::Sender<Option<ReachedNode>>);
+pub(super) struct PortProbe(watch::Sender<Option<ReachedNode>>);
 
-impl Witness {
+impl PortProbe {
     pub fn offer(&self, visit: &NodeVisit) {
         let found = || {
             let config = &visit.survey.as_ref()?.processes.first()?.config;
