@@ -21,6 +21,6 @@ pub use settings::{
     follows_context, kube_options, settings, with_password,
 };
 pub use source::docker::container::process_from_inspect;
-pub use source::docker::{EngineTarget, targets as engine_targets};
+pub use source::docker::targets as engine_targets;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
 pub use source::machine::{RunningServer, running_servers};

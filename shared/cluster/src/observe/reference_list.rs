@@ -273,22 +273,15 @@ mod tests {
         let answered = Duration::ZERO;
         let list: Vec<ListedMember> = list.iter().map(|id| entry(*id)).collect();
         EndpointProbes {
-            endpoint: Endpoint::parse(&format!("https://{id}:2379"), true).unwrap(),
-            status: Probe::NotTried,
             linearizable_read: if confirmed {
                 Probe::answered(ReadProbe { header }, answered)
             } else {
                 Probe::NotTried
             },
-            serializable_read: Probe::NotTried,
             member_list: Probe::answered((header, list), answered),
-            alarms: Probe::NotTried,
-            http_health: Probe::NotTried,
-            http_readyz: Probe::NotTried,
-            metrics: Probe::NotTried,
-            client_tls: Probe::NotTried,
-            clock_offset_seconds: None,
-            client: None,
+            ..EndpointProbes::not_probed(
+                Endpoint::parse(&format!("https://{id}:2379"), true).unwrap(),
+            )
         }
     }
 

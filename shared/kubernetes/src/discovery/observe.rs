@@ -106,14 +106,10 @@ pub async fn observe(
         Some(discovery) => (discovery.source, discovery.found, discovery.nodes),
         None => (
             "none",
-            EtcdDeployment {
-                what: "not visible through the Kubernetes API".to_owned(),
-                distribution: None,
-                placement: Placement::Nowhere,
-                pods: Vec::new(),
-                endpoints: Vec::new(),
-                notes: Vec::new(),
-            },
+            EtcdDeployment::without_pods(
+                "not visible through the Kubernetes API",
+                Placement::Nowhere,
+            ),
             Vec::new(),
         ),
     };

@@ -12,7 +12,7 @@ mod removal;
 mod retry;
 
 pub use error::HelperPodError;
-pub use manifest::{HelperPodSpec, PROGRAM, config_map, pod as manifest, safe_name};
+pub use manifest::{HelperPodSpec, PROGRAM, safe_name};
 pub use pod::HelperPod;
 pub use removal::{remove_all, remove_ended, remove_for_run};
 pub use retry::with_retries;

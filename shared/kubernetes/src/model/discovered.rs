@@ -2,7 +2,6 @@
 
 use diagnosis::model::Distribution;
 use etcd_api::Endpoint;
-use serde::{Deserialize, Serialize};
 
 use super::EtcdPod;
 
@@ -23,8 +22,7 @@ pub struct EtcdDeployment {
 }
 
 /// How etcd runs, as far as it decides the ways in and what can be done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
     /// Static pods of the control-plane nodes.
     StaticPods,

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use k8s_openapi::api::core::v1::{Node, Pod};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 /// What the API server told, in its own shapes: the input of every source.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 pub struct ApiObjects {
     /// The API server's version, such as "v1.28.4+k3s1".
     #[serde(default)]

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerS
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::command_line;
+use crate::pods::ContainerRef;
 
 /// The annotation that the kubelet puts on the mirror of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
@@ -42,6 +43,14 @@ pub struct EtcdPod {
 }
 
 impl EtcdPod {
+    pub fn container_ref(&self) -> ContainerRef<'_> {
+        ContainerRef {
+            namespace: &self.namespace,
+            pod: &self.name,
+            container: &self.container,
+        }
+    }
+
     /// Returns the candidate paths of a client's CA, certificate and key in the container, best first.
     pub fn certificate_paths(&self) -> Vec<[String; 3]> {
         certificate_paths(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubernetes::pods::{ContainerRef, exec};
+use kubernetes::pods::exec;
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
 
@@ -33,16 +33,12 @@ pub async fn read(
     pod: &EtcdPod,
     deadline: Duration,
 ) -> Result<TlsMaterial, ReadError> {
-    let at = ContainerRef {
-        namespace: &pod.namespace,
-        pod: &pod.name,
-        container: &pod.container,
-    };
+    let container = pod.container_ref();
     let mut has_shell = false;
     for files in pod.certificate_paths() {
         let mut command = vec!["sh", "-c", SCRIPT, "sh"];
         command.extend(files.iter().map(String::as_str));
-        let output = exec(target, &at, &command, deadline)
+        let output = exec(target, &container, &command, deadline)
             .await
             .map_err(ReadError::Refused)?;
         if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {

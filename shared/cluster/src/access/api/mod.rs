@@ -10,6 +10,4 @@ pub(super) mod pods;
 mod reach;
 mod streams;
 
-pub use streams::PodStreams;
-
 pub(super) use open::{ApiAccess, open};

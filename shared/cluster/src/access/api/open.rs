@@ -14,7 +14,8 @@ use net::TlsMaterial;
 
 use super::certificates::{self, ReadError};
 use super::etcdctl::PodEtcdctl;
-use super::{PodStreams, helper, reach};
+use super::streams::PodStreams;
+use super::{helper, reach};
 use crate::access::Settings;
 use crate::access::nodes::client_certificate;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
-use kubernetes::pods::{ContainerRef, log_tail, log_with_previous, pod_events};
+use kubernetes::pods::{log_tail, log_with_previous, pod_events};
 use kubernetes::{EtcdPod, KubeTarget};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -43,18 +43,14 @@ pub fn spawn(
 
 /// The end of a pod's log, with the life before where it does not just run.
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
-    let at = ContainerRef {
-        namespace: &pod.namespace,
-        pod: &pod.name,
-        container: &pod.container,
-    };
+    let container = pod.container_ref();
     let began = Instant::now();
     let settled = pod.process.state == ProcessState::Running
         && pod.process.restart_count.unwrap_or_default() == 0;
     let lines = if settled {
-        log_tail(target, &at, LOG_LINES, false, deadline).await
+        log_tail(target, &container, LOG_LINES, false, deadline).await
     } else {
-        log_with_previous(target, &at, LOG_LINES, deadline).await
+        log_with_previous(target, &container, LOG_LINES, deadline).await
     };
     match lines {
         Ok(lines) => Probe::answered(

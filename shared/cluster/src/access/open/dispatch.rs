@@ -26,8 +26,7 @@ pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownE
 
 async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
-    let selection = kube_options(&settings);
-    let (context, unusable) = match current_context(&selection) {
+    let (context, kubeconfig_error) = match current_context(&kube_options(&settings)) {
         // What the kubeconfig names is another cluster.
         _ if settings.disposable.is_some() => (None, None),
         Ok(context) => (context, None),
@@ -63,45 +62,27 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         local_files: local.is_some() && unreadable.is_none(),
         ..given
     });
-    let patterns = settings.has_docker_pattern();
-    let needs_kubernetes = |via: Via| match via {
-        Via::Endpoints | Via::Local => false,
-        Via::Docker => patterns,
-        Via::Ssh => settings.has_ssh_pattern(),
-        _ => true,
-    };
-    let via = match (via, unusable) {
-        (Err(nothing), Some(error)) => {
+    let via = match (via, kubeconfig_error) {
+        (Err(no_method), Some(error)) => {
             let error = ShownError::from(error);
-            let whole = nothing.caused_by(error.message());
+            let combined = no_method.caused_by(error.message());
             let hints = error.hints().iter();
-            return Err(hints.fold(whole, |whole, hint| whole.hinted(hint)));
+            return Err(hints.fold(combined, |combined, hint| combined.hinted(hint)));
         }
-        (Ok(via), Some(error)) if needs_kubernetes(via) => return Err(error.into()),
+        (Ok(via), Some(error)) if needs_kubernetes(&settings, via) => return Err(error.into()),
         (via, _) => via?,
     };
-    let by_itself = settings.via.is_none() && !settings.kube_given;
-    let passed_over = unreadable.filter(|_| via == Via::Api && by_itself);
-    let notes = passed_over.map(|error| {
+    let is_automatic = settings.via.is_none() && !settings.kube_given;
+    let local_error = unreadable.filter(|_| via == Via::Api && is_automatic);
+    let notes = local_error.map(|error| {
         format!(
             "{}, so the Kubernetes API is used instead of this machine's files",
             error.message()
         )
     });
-    // Kubernetes joins where it was named, or where nothing else was.
-    let is_named_directly =
-        via == Via::Endpoints || settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
-    let ask_kubernetes = kubeconfig && (settings.kube_given || !is_named_directly);
-    let wanted = settings.kube_given || needs_kubernetes(via);
-    let kube = if ask_kubernetes {
-        let namespace = settings.kube.namespace.clone();
-        match KubeLogin::load(&selection) {
-            Ok(login) => Some(KubeTask::spawn(login, namespace, wanted)),
-            Err(error) if wanted => return Err(error.into()),
-            Err(_) => None,
-        }
-    } else {
-        None
+    let kube = match kubeconfig {
+        true => start_kubernetes(&settings, via)?,
+        false => None,
     };
     let notes = notes.into_iter().chain(unused_note(&settings, via));
     let opener = Opener {
@@ -120,5 +101,31 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         Via::Local => opener.local(local).await,
         Via::Ssh => opener.ssh().await,
         _ => opener.api(local).await,
+    }
+}
+
+/// Whether the access method cannot find the nodes without a kubeconfig.
+fn needs_kubernetes(settings: &Settings, via: Via) -> bool {
+    match via {
+        Via::Endpoints | Via::Local => false,
+        Via::Docker => settings.has_docker_pattern(),
+        Via::Ssh => settings.has_ssh_pattern(),
+        _ => true,
+    }
+}
+
+/// Starts the Kubernetes query, unless the user named the members directly and gave no kubectl flag.
+fn start_kubernetes(settings: &Settings, via: Via) -> Result<Option<KubeTask>, ShownError> {
+    let is_named_directly =
+        via == Via::Endpoints || settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
+    if is_named_directly && !settings.kube_given {
+        return Ok(None);
+    }
+    let is_required = settings.kube_given || needs_kubernetes(settings, via);
+    let namespace = settings.kube.namespace.clone();
+    match KubeLogin::load(&kube_options(settings)) {
+        Ok(login) => Ok(Some(KubeTask::spawn(login, namespace, is_required))),
+        Err(error) if is_required => Err(error.into()),
+        Err(_) => Ok(None),
     }
 }

@@ -8,7 +8,4 @@ mod failure;
 mod json;
 mod runner;
 
-pub use command::Etcdctl;
-pub use failure::failure;
-pub use json::{parse_alarms, parse_hash_kv, parse_member_list, parse_read, parse_status};
 pub use runner::{EtcdctlAnswers, PodEtcdctl};

@@ -11,12 +11,13 @@ use diagnosis::model::{
 use etcd_api::config::endpoints_of;
 use etcd_api::{Endpoint, alarms_of};
 use futures_util::future::join;
-use kubernetes::pods::{ContainerRef, ExecOutput, exec};
+use kubernetes::pods::{ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use tokio::sync::OnceCell;
 
-use super::command::conflicting_endpoints;
-use super::{Etcdctl, failure, json};
+use super::command::{Etcdctl, conflicting_endpoints};
+use super::failure::failure;
+use super::json;
 
 /// What the API server, the kubelet and the runtime take for an exec beside the program itself.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
@@ -312,14 +313,10 @@ impl PodEtcdctl {
     }
 
     async fn run(&self, pod: &EtcdPod, command_line: &[String]) -> Result<ExecOutput, KubeError> {
-        let at = ContainerRef {
-            namespace: &pod.namespace,
-            pod: &pod.name,
-            container: &pod.container,
-        };
+        let container = pod.container_ref();
         let command_line: Vec<&str> = command_line.iter().map(String::as_str).collect();
         let deadline = self.dial_timeout + self.command_timeout + EXEC_OVERHEAD;
-        exec(&self.target, &at, &command_line, deadline).await
+        exec(&self.target, &container, &command_line, deadline).await
     }
 
     /// The pod at the endpoint's address, else any that runs.

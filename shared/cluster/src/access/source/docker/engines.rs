@@ -344,19 +344,17 @@ async fn observe_container(
         }
     };
     let log = read_log(&target.engine, &id, &process.name);
-    let (tls, log) = tokio::join!(
+    let ((), log) = tokio::join!(
         async {
             let tls = certificates.await;
             // Sent before the log is there: the members can be asked meanwhile.
             let _ = config_channel.send(ContainerConfig {
                 config: process.config.clone(),
-                tls: tls.clone(),
+                tls,
             });
-            tls
         },
         log
     );
-    drop(tls);
     process.log = log;
     let _ = processes.send(SourceResult::Found(process));
 }
