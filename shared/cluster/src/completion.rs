@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Shell completion candidates for both plugins.
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -9,8 +11,7 @@ use kubernetes::{KubeOptions, context_names};
 
 use crate::access::{Topology, TopologyCache};
 
-/// The candidates of the flags that say how etcd is reached, by the flags' ids; the words before
-/// the cursor tell which kubeconfig is meant.
+/// Returns the completion candidates of the access flag `id`. `words` may select a kubeconfig.
 pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
     let kubeconfig = cli::completion::value_of(words, "--kubeconfig").map(PathBuf::from);
     Some(match id {
@@ -22,7 +23,7 @@ pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> 
     })
 }
 
-/// The contexts of the kubeconfig, the file alone being read.
+/// Lists the contexts of the kubeconfig, without using the network.
 pub fn contexts(kubeconfig: Option<PathBuf>) -> Vec<CompletionCandidate> {
     let selection = KubeOptions {
         kubeconfig,
@@ -32,13 +33,13 @@ pub fn contexts(kubeconfig: Option<PathBuf>) -> Vec<CompletionCandidate> {
     names.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// Every id that `explain` knows.
+/// Lists the ids that `explain` accepts.
 pub fn ids() -> Vec<CompletionCandidate> {
     let ids = diagnosis::explain::all_ids().unwrap_or_default();
     ids.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// The members' client URLs of every cluster seen before, from the cache: no network.
+/// Lists the client URLs of all cached clusters, without using the network.
 pub fn endpoints() -> Vec<CompletionCandidate> {
     let members = cached().into_iter().flat_map(|topology| topology.members);
     let urls: BTreeMap<String, String> = members
@@ -53,7 +54,7 @@ pub fn endpoints() -> Vec<CompletionCandidate> {
     described(urls)
 }
 
-/// `NODE=` for the nodes seen before, with their address.
+/// Lists `NODE=` for each cached node, with its address.
 pub fn docker_hosts() -> Vec<CompletionCandidate> {
     let nodes = cached().into_iter().flat_map(|topology| topology.nodes);
     described(
@@ -63,14 +64,13 @@ pub fn docker_hosts() -> Vec<CompletionCandidate> {
     )
 }
 
-/// The contexts of the docker client.
 pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
     let names = containers::docker::context_names(&containers::docker::Environment::from_process());
     names.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// What names a member: those of every cluster seen before, and the live nodes of the context,
-/// where asking takes no longer than a moment and nobody has to log in for it.
+/// Lists the cached member and node names. It adds the context's current nodes if the API server
+/// responds quickly and needs no interactive login.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
     let known = cached();
     let selection = KubeOptions {
@@ -79,7 +79,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
         ..KubeOptions::default()
     };
     let current = kubernetes::current_context(&selection).ok().flatten();
-    // The clusters of other contexts would only be in the way, where this one was seen.
+    // If this context is cached, the clusters of other contexts are irrelevant.
     let of_context: Vec<Topology> = known
         .iter()
         .filter(|topology| current.as_ref().is_some_and(|c| topology.is_of(c)))

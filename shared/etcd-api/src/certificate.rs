@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-/// Reads the facts of one certificate in DER form; the reason in words where it cannot be read.
+/// Parses a DER certificate.
 pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|error| error.to_string())?;
     let time = |time: x509_parser::time::ASN1Time| {

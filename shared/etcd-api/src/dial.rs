@@ -28,13 +28,12 @@ pub trait StreamFactory: Send + Sync {
     /// Opens a stream to the endpoint's host and port.
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError>;
 
-    /// What a tunnel takes beside the connection itself: it comes on top of the time allowed.
+    /// Returns the time needed to set up the tunnel, which is added to the dial timeout.
     fn overhead(&self) -> Duration {
         Duration::ZERO
     }
 }
 
-/// Plain TCP.
 struct Tcp;
 
 #[async_trait]
@@ -43,13 +42,13 @@ impl StreamFactory for Tcp {
         let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port))
             .await
             .map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))?;
-        // Small requests: do not wait for more to send.
+        // Requests are small, so Nagle's algorithm would only delay them.
         let _ = stream.set_nodelay(true);
         Ok(Box::new(stream))
     }
 }
 
-/// Opens connections to single members, with one deadline for the whole of name look-up, TCP and TLS.
+/// Connects to individual members. One timeout covers the DNS lookup, TCP and TLS.
 #[derive(Clone)]
 pub struct Dialer {
     tls: Arc<ClientConfig>,
@@ -58,7 +57,7 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// Over plain TCP.
+    /// Creates a dialer that uses direct TCP connections.
     pub fn new(tls: Arc<ClientConfig>, dial_timeout: Duration) -> Self {
         Self {
             tls,
@@ -67,14 +66,13 @@ impl Dialer {
         }
     }
 
-    /// Over another kind of stream. TLS still runs end to end and verifies the endpoint's own host.
+    /// Uses a tunnel. TLS still runs end to end and verifies the endpoint's host.
     #[must_use]
     pub fn over(mut self, factory: Arc<dyn StreamFactory>) -> Self {
         self.factory = factory;
         self
     }
 
-    /// With another TLS configuration.
     #[must_use]
     pub fn with_tls(&self, tls: Arc<ClientConfig>) -> Self {
         Self {
@@ -83,18 +81,16 @@ impl Dialer {
         }
     }
 
-    /// The time allowed for a connection, a tunnel's own included.
+    /// Returns the connection timeout, including the overhead of a tunnel.
     pub fn dial_timeout(&self) -> Duration {
         self.dial_timeout + self.factory.overhead()
     }
 
-    /// The TLS configuration.
     pub fn tls(&self) -> &Arc<ClientConfig> {
         &self.tls
     }
 
-    /// A stream to the endpoint, with TLS where its scheme says so.
-    /// `h2` asks for HTTP/2 by ALPN, as gRPC needs.
+    /// Opens a stream, with TLS if the endpoint uses it. `h2` requests HTTP/2 by ALPN, as gRPC needs.
     pub async fn stream(
         &self,
         endpoint: &Endpoint,
@@ -133,7 +129,7 @@ impl Dialer {
         })
     }
 
-    /// A gRPC connection.
+    /// Opens a gRPC connection.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
         let first_error: FirstError = Arc::new(Mutex::new(None));
@@ -142,7 +138,7 @@ impl Dialer {
         let once = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
             let taken = once.lock().ok().and_then(|mut slot| slot.take());
-            // One stream a connection: a second attempt must not silently reach another server.
+            // Never reconnect, because a second attempt could silently reach another server.
             async move { taken.ok_or_else(|| std::io::Error::other("the connection was closed")) }
         });
         let uri = format!(
@@ -155,7 +151,7 @@ impl Dialer {
                 text: name.clone(),
                 why: error.to_string(),
             })?
-            // Snapshots are the only large answers; HTTP/2's default window of 64 kB starves them.
+            // HTTP/2's default window of 64 kB would slow down snapshots.
             .initial_stream_window_size(Some(4 * 1024 * 1024))
             .initial_connection_window_size(Some(8 * 1024 * 1024))
             .buffer_size(Some(64));
@@ -193,7 +189,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// The first error that the connection itself met.
+    /// Returns the first read error on the underlying stream.
     pub(super) fn first_error(&self) -> Option<EtcdError> {
         self.first_error
             .lock()

@@ -9,11 +9,9 @@ use super::EtcdError;
 /// One etcd address: scheme, host, port.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Endpoint {
-    /// TLS or not.
     pub tls: bool,
     /// Host name or IP address, without brackets.
     pub host: String,
-    /// TCP port.
     pub port: u16,
 }
 
@@ -55,7 +53,7 @@ impl Endpoint {
         if host.is_empty() {
             return Err(bad("it has no host"));
         }
-        // url drops a port that is the scheme's default (443, 80): look at the text itself.
+        // `url` drops the scheme's default port (443 or 80), so check the text too.
         let port = url
             .port()
             .or_else(|| explicit_default_port(&full))
@@ -63,7 +61,7 @@ impl Endpoint {
         Ok(Self { tls, host, port })
     }
 
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Returns `host:port`, with brackets around an IPv6 address.
     pub fn authority(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)
@@ -90,7 +88,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// A loopback or wildcard address, which every machine has.
+/// Whether the host is an address that every machine has, and therefore identifies none.
 pub fn is_loopback_or_wildcard(host: &str) -> bool {
     host == "localhost"
         || host

@@ -9,11 +9,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::EtcdError;
 
-/// The first error that a connection met, kept because HTTP/2 replaces it by "operation was
-/// canceled". With TLS 1.3 a refused client certificate shows itself only here, after the handshake.
+/// A connection's first error, which HTTP/2 would replace with "operation was canceled". With TLS 1.3,
+/// a rejected client certificate appears only here, after the handshake.
 pub type FirstError = Arc<Mutex<Option<EtcdError>>>;
 
-/// A stream that remembers its first read error.
+/// A stream that records its first read error.
 pub struct ErrorRecorder<S> {
     inner: S,
     endpoint: String,
@@ -21,7 +21,6 @@ pub struct ErrorRecorder<S> {
 }
 
 impl<S> ErrorRecorder<S> {
-    /// Watches `inner`; a read error goes to `fault`.
     pub fn new(inner: S, endpoint: String, first_error: FirstError) -> Self {
         Self {
             inner,

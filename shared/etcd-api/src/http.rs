@@ -16,22 +16,20 @@ use super::{Endpoint, EtcdError};
 /// `/metrics` of a busy member is about 150 kB; a page larger than this is not etcd's.
 const MAX_PAGE_BYTES: usize = 8 * 1024 * 1024;
 
-/// A page of etcd's HTTP side.
+/// A response from one of etcd's HTTP endpoints.
 #[derive(Clone, Debug)]
 pub struct HttpPage {
-    /// Status code.
     pub status: u16,
-    /// Text.
     pub body: String,
     /// The server's clock, from its Date header (whole seconds).
     pub date: Option<Timestamp>,
-    /// When the answer was here, by our clock.
+    /// When the response arrived, by the local clock.
     pub received: Timestamp,
-    /// From the request's sending to the answer's head.
+    /// The time from sending the request to receiving the response headers.
     pub took: Duration,
 }
 
-/// One connection for several pages, one after another.
+/// An HTTP/1 connection for sequential requests.
 pub struct HttpConnection {
     endpoint: Endpoint,
     sender: http1::SendRequest<Empty<Bytes>>,
@@ -39,18 +37,17 @@ pub struct HttpConnection {
 }
 
 impl HttpConnection {
-    /// Opens one.
     pub async fn open(dialer: &Dialer, endpoint: &Endpoint) -> Result<Self, EtcdError> {
         Self::over(dialer.stream(endpoint, false).await?, endpoint).await
     }
 
-    /// Speaks HTTP over an open stream.
+    /// Starts HTTP on an open stream.
     pub async fn over(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Result<Self, EtcdError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|error| from_hyper(endpoint, "HTTP", &error))?;
         let driver = tokio::spawn(async move {
-            // What goes wrong is told by the request that meets it.
+            // The affected request reports any error.
             let _ = connection.await;
         });
         Ok(Self {
@@ -60,7 +57,7 @@ impl HttpConnection {
         })
     }
 
-    /// GETs `path`. After an error the connection is of no more use.
+    /// Sends a GET request. The connection cannot be reused after an error.
     pub async fn get(&mut self, path: &str, call_timeout: Duration) -> Result<HttpPage, EtcdError> {
         let call = format!("GET {path}");
         timeout(call_timeout, self.send(path, &call))

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd's own API: gRPC over tonic with hand-declared messages, and its HTTP pages.
+//! A client for etcd's gRPC and HTTP APIs, and functions that interpret a server's configuration.
 //!
-//! Own messages instead of a generated client: no `protoc` at build time, the member list can be
-//! asked linearizably, each member is dialled by itself, and every failure keeps its type.
+//! The messages are declared here instead of generated, so the build needs no `protoc`. The client also
+//! supports a linearizable member list, dials each member separately and returns typed errors.
 
 mod certificate;
 mod client;

@@ -17,8 +17,8 @@ const WANTED_PREFIXES: &[&str] = &[
     "os_fd_",
 ];
 
-/// Reads the Prometheus text format (version 0.0.4): `name{labels} value`, one a line.
-/// Lines that are not of this form are left out.
+/// Parses the Prometheus text format (version 0.0.4). Lines other than `name{labels} value` are
+/// skipped.
 pub fn parse(text: &str) -> BTreeMap<String, f64> {
     text.lines()
         .filter(|line| {

@@ -5,13 +5,12 @@ use diagnosis::model::{Alarm, AlarmKind, MemberId, Status, Version};
 /// The first release whose status names the alarms.
 const SINCE: (u32, u32) = (3, 4);
 
-/// The alarms that a status names; `None` where this release's status does not, or says it in a
-/// way that is not known: then they have to be asked for.
+/// Extracts the alarms from a status. Returns `None` if they must be requested separately, because the
+/// release is too old or the format is unknown.
 ///
-/// From 3.4 on a status lists every alarm among its errors, as the text of an `AlarmMember`
-/// (`maintenanceServer.Status` in etcd's v3rpc/maintenance.go), from what the member holds itself.
-/// The alarm call goes through raft instead: it costs an entry in every member's log, and without
-/// a quorum there is no answer.
+/// From 3.4, the status errors include every alarm that the member knows, as the text of an
+/// `AlarmMember` (`maintenanceServer.Status` in etcd's v3rpc/maintenance.go). The alarm call goes
+/// through raft instead, so it adds an entry to every member's log and fails without a quorum.
 pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
     let version: Version = status.version.parse().ok()?;
     if (version.major, version.minor) < SINCE {
@@ -21,7 +20,7 @@ pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
     named.map(|text| alarm(text)).collect()
 }
 
-/// From `memberID:10501334649042878790 alarm:NOSPACE `.
+/// Parses text such as `memberID:10501334649042878790 alarm:NOSPACE `.
 fn alarm(text: &str) -> Option<Alarm> {
     let field = |name: &str| {
         text.split_whitespace()

@@ -11,26 +11,26 @@ use super::certificate::certificate_facts;
 use super::dial::{Dialer, Stream};
 use super::{Endpoint, EtcdError};
 
-/// Whether a probe's handshake goes on after a certificate that does not verify.
+/// Whether a handshake continues after the server's certificate fails verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// It goes on, so that an expired or foreign certificate can be described and nothing is asked.
+    /// Continue, so that an expired or foreign certificate can be described.
     AnyCertificate,
-    /// It ends there, as on every connection that is used for more.
+    /// Abort, as a connection that carries requests normally must.
     Verified,
 }
 
-/// A TLS handshake that was looked at.
+/// The result of a TLS handshake, with the server's certificates.
 pub struct TlsProbe {
-    /// The chain that the server shows and whether it verifies.
+    /// The chain that the server presented, and whether it is valid.
     pub facts: Result<TlsObservation, EtcdError>,
-    /// The connection, where it came about.
+    /// The connection, if the handshake succeeded.
     pub stream: Result<Box<dyn Stream>, EtcdError>,
 }
 
 impl TlsProbe {
-    /// Makes a handshake. `verifier` is the true one, whatever `trust` makes of its word; not one
-    /// byte of data is sent here.
+    /// Performs a handshake and sends no data. `verifier` must be strict, and `trust` decides whether
+    /// its rejection aborts the handshake.
     pub async fn handshake(
         dialer: &Dialer,
         verifier: Arc<dyn ServerCertVerifier>,
@@ -75,7 +75,7 @@ impl TlsProbe {
 
 type RecordedChain = (Vec<CertificateDer<'static>>, Result<(), String>);
 
-/// Remembers the chain and the true verifier's word.
+/// Records the certificate chain and the result of the wrapped verifier.
 #[derive(Debug)]
 struct RecordingVerifier {
     verifier: Arc<dyn ServerCertVerifier>,

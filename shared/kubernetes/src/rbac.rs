@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The rights that each way through the API needs: data, from which `--rbac` prints ClusterRoles.
+//! The permissions that each API access method needs, which `--rbac` prints as ClusterRoles.
 
 use std::fmt::Write as _;
 
 use diagnosis::model::Via;
 
-/// Rights on one kind of object.
 struct Rule {
     resources: &'static [&'static str],
     verbs: &'static [&'static str],
 }
 
-/// A role: what a way needs, cluster-wide and in the namespace of the etcd pods.
+/// The permissions of one access method, cluster-wide and in the namespace of the etcd pods.
 struct Role {
     name: &'static str,
     what: &'static str,
@@ -31,8 +30,8 @@ const VIEW: &[Rule] = &[
     rule(&["pods/log"], &["get"]),
 ];
 
-// Exec and port-forward are asked for by GET over WebSocket, which older API servers authorise as
-// `get` and newer ones as `create`.
+// Exec and port-forward use a WebSocket GET, which older API servers authorise as `get` and newer ones
+// as `create`.
 const FORWARD: &[Rule] = &[
     rule(&["pods", "events"], &["get", "list"]),
     rule(&["pods/log"], &["get"]),
@@ -94,7 +93,7 @@ const ROLES: &[(Via, Role)] = &[
     ),
 ];
 
-/// The ClusterRoles of these ways (all of them without one), as YAML documents.
+/// Returns the ClusterRoles of one access method, or of all, as YAML documents.
 pub fn cluster_roles(only: Option<Via>) -> String {
     let mut text = String::new();
     for (via, role) in ROLES {

@@ -23,10 +23,10 @@ const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 /// unless its kind is `NotFound`.
 #[async_trait]
 pub trait Machine: Send + Sync {
-    /// `this machine` or `ssh://USER@HOST`.
+    /// Returns `this machine` or `ssh://USER@HOST`.
     fn name(&self) -> &str;
 
-    /// Whether this program runs on it.
+    /// Whether this program runs on the machine.
     fn is_local(&self) -> bool;
 
     /// Fails once the connection is lost. Call it after a series of reads whose errors were ignored.
@@ -35,16 +35,16 @@ pub trait Machine: Send + Sync {
     /// Reads up to `limit` bytes of a file, starting at `offset`.
     async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>>;
 
-    /// Follows symbolic links.
+    /// Returns a file's metadata, following symbolic links.
     async fn metadata(&self, path: &str) -> io::Result<Metadata>;
 
-    /// The names in a directory, sorted.
+    /// Lists the names in a directory, sorted.
     async fn list(&self, directory: &str) -> io::Result<Vec<String>>;
 
-    /// The path with its symbolic links resolved.
+    /// Resolves the symbolic links in a path.
     async fn real_path(&self, path: &str) -> io::Result<String>;
 
-    /// The ids of the processes that were started under one of these file names, sorted.
+    /// Returns the sorted ids of the processes that were started under one of these file names.
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>>;
 
     /// Runs a program such as `systemctl` in the C locale, without a shell and without input.
@@ -76,7 +76,7 @@ impl dyn Machine + '_ {
         self.metadata(path).await.is_ok()
     }
 
-    /// The entries of `/proc/PID/cmdline` or `/proc/PID/environ`, if they can be read.
+    /// Reads the entries of `/proc/PID/cmdline` or `/proc/PID/environ`. An error gives an empty list.
     pub async fn process_strings(&self, pid: u32, file: &str) -> Vec<String> {
         let text = self.read_text(&format!("/proc/{pid}/{file}")).await;
         let text = text.unwrap_or_default();
@@ -86,7 +86,7 @@ impl dyn Machine + '_ {
 }
 
 impl dyn Machine {
-    /// The machine's Docker engine, if its socket exists.
+    /// Returns the machine's Docker engine, if its socket exists.
     pub async fn docker_engine(self: &Arc<Self>) -> Option<Engine> {
         self.metadata(DOCKER_SOCKET).await.ok()?;
         let name = match self.is_local() {

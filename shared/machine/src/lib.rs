@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A machine's files, processes, commands and sockets, on this machine or over ssh.
+//! Access to a machine's files, processes, commands and sockets, locally or over ssh. The `systemd` and
+//! `cri` modules use it to query the machine's units and containers.
 
 mod agent;
 pub mod cri;
@@ -23,7 +24,7 @@ use node_helper::HelperSource;
 pub use node_helper::long_version;
 pub use remote::over_agent;
 
-/// This machine, if it runs Linux and can therefore be an etcd node.
+/// Returns this machine, if it runs Linux and can therefore be an etcd node.
 pub fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {
     #[cfg(target_os = "linux")]
     return Some(Arc::new(LocalMachine::new(helper.clone())));

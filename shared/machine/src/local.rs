@@ -35,7 +35,7 @@ impl LocalMachine {
         }
     }
 
-    /// A machine whose files, `/proc` included, are below `root`.
+    /// Creates a machine for tests whose files, including `/proc`, are below `root`.
     pub fn below(root: &std::path::Path) -> Self {
         Self {
             root: root.to_owned(),

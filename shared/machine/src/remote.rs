@@ -203,7 +203,7 @@ impl Machine for RemoteMachine {
     }
 }
 
-/// The error that the helper reported on stderr.
+/// Parses the error that the helper reported on stderr.
 fn failure(stderr: &[u8]) -> io::Error {
     match node_helper::parse(&String::from_utf8_lossy(stderr)).as_deref() {
         Ok([Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
@@ -211,7 +211,7 @@ fn failure(stderr: &[u8]) -> io::Error {
     }
 }
 
-/// The machine behind the standard streams of a node helper that was started as `agent`.
+/// Connects to a machine over the standard streams of a node helper that was started as `agent`.
 pub async fn over_agent(
     name: String,
     stdout: impl AsyncRead + Send + Unpin + 'static,

@@ -12,10 +12,10 @@ use super::EndpointProbes;
 use super::owners::{Listed, client_endpoints, owners, peer_endpoints};
 use super::reference_list::ReferenceList;
 
-/// A peer port's handshake: the peer URL's endpoint and the outcome.
+/// A peer endpoint and the result of its TLS handshake.
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
-/// Puts answers, processes and nodes to the members of the list. Pure: nothing is asked here.
+/// Matches probe results, processes and nodes to the listed members, without I/O.
 pub(crate) fn assign(
     list: &ReferenceList,
     mut probes: Vec<EndpointProbes>,
@@ -58,7 +58,7 @@ pub(crate) fn assign(
             ..observed(answer, Some(member.clone()))
         });
     }
-    // Processes and answers that no list entry claims.
+    // Add the processes and responses that match no listed member.
     for process in processes {
         let label = process
             .config
@@ -94,9 +94,8 @@ fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
     members.any(|member| has_address(&endpoints_of(member, port), endpoint))
 }
 
-/// What each member of the list answered: first those that say themselves who they are, then by
-/// address, so that a foreign process at a member's address is only taken where nobody answers as that
-/// member.
+/// Matches responses to members by id first and by address second. A foreign server at a member's
+/// address is therefore matched only if no response has that member's id.
 fn answers_of(
     list: &ReferenceList,
     endpoints: &[Vec<Endpoint>],
@@ -109,7 +108,7 @@ fn answers_of(
     };
     let mut answers = Vec::new();
     for (member, own) in list.members.iter().zip(endpoints) {
-        // Another's address may lead to it too.
+        // Prefer the member's own address, because another member's address may lead to it too.
         let answer = take(probes, |a| is(member, a) && has_address(own, &a.endpoint))
             .or_else(|| take(probes, |a| is(member, a)));
         answers.push(answer);
@@ -117,7 +116,7 @@ fn answers_of(
     for ((member, slot), own) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if slot.is_none() {
             *slot = take(probes, |a| has_address(own, &a.endpoint)).or_else(|| {
-                // What answers at another port of the host is somebody else.
+                // A server that responds on another port of the host is not this member.
                 take(probes, |a| {
                     a.header().is_none() && same_host(member, own, &a.endpoint)
                 })
@@ -134,7 +133,7 @@ fn answers_of(
     answers
 }
 
-/// The member's name; with its id where another one has that name, too.
+/// Returns the member's name, with its id if the name is not unique.
 fn label(member: &ListedMember, list: &[ListedMember]) -> String {
     let label = member.label();
     let same_name = list.iter().filter(|other| other.label() == label);
@@ -197,9 +196,9 @@ fn take<T>(list: &mut Vec<T>, test: impl Fn(&T) -> bool) -> Option<T> {
 /// etcd's usual client port.
 const CLIENT_PORT: u16 = 2379;
 
-/// The endpoints under which a member is asked: its client URLs; where those are of no use from
-/// outside (k0s advertises https://127.0.0.1:2379), the peer's host with the client's port; for a
-/// member that never started, the peer's host with the port that the others have.
+/// Returns the endpoints at which to probe a member. A loopback or wildcard client URL gets the peer's
+/// host (k0s advertises https://127.0.0.1:2379). A member that never started gets the peer's host with
+/// `usual_port`.
 fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
     let peers = peer_endpoints(member);
     let peer_host = peers
@@ -232,7 +231,7 @@ fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
     found
 }
 
-/// The client port that all members of a list have, else etcd's usual one.
+/// Returns the client port that all members share, or else etcd's default.
 fn usual_port(list: &[ListedMember]) -> u16 {
     let urls = list.iter().flat_map(|member| &member.client_urls);
     let ports: BTreeSet<u16> = urls
@@ -244,8 +243,8 @@ fn usual_port(list: &[ListedMember]) -> u16 {
     }
 }
 
-/// The same for a whole list, without those that several members have where each has one of its own
-/// too: charts let every member also advertise the Service, which leads to any of them.
+/// Returns the endpoints of each member, without shared ones if it also has its own. Helm charts let
+/// every member advertise the Service, which leads to any of them.
 pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = usual_port(list);
     let mut all: Vec<Vec<Endpoint>> = list.iter().map(|m| endpoints_of(m, port)).collect();
@@ -275,7 +274,7 @@ fn same_host(member: &ListedMember, own: &[Endpoint], endpoint: &Endpoint) -> bo
             .any(|e| e.host == endpoint.host)
 }
 
-/// By an address; by the name only where no other member has it.
+/// Finds a member's node by address, or else by name if no other member has that name.
 fn node_of(
     member: &ListedMember,
     list: &[ListedMember],
@@ -309,7 +308,7 @@ mod tests {
 
     const SERVICE: &str = "http://etcd.databases.svc:2379";
 
-    /// As charts make them: each member also advertises the Service.
+    /// Returns members that also advertise the Service, as in Helm charts.
     fn list() -> ReferenceList {
         ReferenceList {
             cluster_id: Some(ClusterId(1)),
@@ -354,7 +353,7 @@ mod tests {
             .collect();
         let expected = [1, 2, 3].map(|id| vec![format!("http://etcd-{id}.headless:2379")]);
         assert_eq!(own, expected);
-        // Where that is all they have, it stays.
+        // A shared endpoint is kept if the members have no other.
         let mut only = list().members;
         for member in &mut only {
             member.client_urls.remove(0);

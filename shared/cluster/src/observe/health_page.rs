@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Interprets the responses of `/health` and `/readyz`.
+
 use std::time::Duration;
 
 use diagnosis::model::HttpHealth;
@@ -37,12 +39,12 @@ pub fn readyz(url: String, page: &HttpPage) -> HttpHealth {
     }
 }
 
-/// An answer that took longer than this says nothing of the clock: the header may be written at
-/// its beginning or at its end.
+/// A slower response cannot measure the clock, because its Date header may have been written at any
+/// point.
 const MAX_CLOCK_LATENCY: Duration = Duration::from_millis(500);
 
-/// The server's clock minus ours in seconds. The header has whole seconds: half of one is added,
-/// so the error is at most half a second plus half the time that the answer took.
+/// Returns the server's clock minus the local clock, in seconds. The header is truncated to seconds, so
+/// half a second is added. The error is at most half a second plus half the response time.
 pub(crate) fn clock_offset(page: &HttpPage) -> Option<f64> {
     if page.took > MAX_CLOCK_LATENCY {
         return None;

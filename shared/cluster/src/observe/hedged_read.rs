@@ -7,17 +7,16 @@ use etcd_api::EtcdError;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// A healthy linearizable read takes milliseconds: after this long another is sent beside it.
+/// When to send another read in parallel. A healthy linearizable read takes milliseconds.
 pub const HEDGE_DELAY: Duration = Duration::from_millis(1500);
 
-/// Between an answer without a leader and the next read.
+/// The delay before retrying a read that failed for lack of a leader.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Asks until there is an answer, for `total` at most; tells it with the time that it took.
+/// Repeats a read for up to `total`, and returns the first response with its latency.
 ///
-/// A read that was on its way to a leader that died is lost, and the next one finds the new leader:
-/// so another is sent where one is late. None is given up before all time is over, for a slow
-/// cluster's late answer is an answer.
+/// A read that was sent to a failed leader is lost, so another is sent after `hedge_delay` to find the
+/// new one. Earlier reads are not cancelled, because a slow cluster may still answer them.
 pub(crate) async fn first_answer<T, F>(
     total: Duration,
     hedge_delay: Duration,
@@ -61,7 +60,7 @@ where
     }
 }
 
-/// The last read had less time than all of them together.
+/// Reports the total timeout instead of the shorter one of the last read.
 fn with_total_timeout(total: Duration, error: EtcdError) -> EtcdError {
     match error {
         EtcdError::NoAnswer { endpoint, call, .. } => EtcdError::NoAnswer {

@@ -84,7 +84,7 @@ impl HttpListeners<'_> {
             .collect()
     }
 
-    /// How to reach a listener, if this access method can.
+    /// Returns a prober and an endpoint for a listener, if this access method can reach it.
     fn route(&self, member: &MemberObservation, listener: &Endpoint) -> Option<(Prober, Endpoint)> {
         let address = listener.host.parse::<IpAddr>().ok();
         let is_loopback = listener.host == "localhost" || address.is_some_and(|a| a.is_loopback());

@@ -11,8 +11,8 @@ use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use super::owners::peer_endpoints;
 use crate::access::NamedNode;
 
-/// An entry for each named node that shows no etcd process and matches no listed member.
-/// `failures` holds the places that showed no process, each with the reason.
+/// Returns an entry for each named node that shows no etcd process and matches no listed member.
+/// `failures` holds the nodes that showed no process, each with the reason.
 pub(super) fn unmatched_nodes(
     named: &[NamedNode],
     members: &[MemberObservation],
@@ -72,7 +72,7 @@ fn runs_on(
     })
 }
 
-/// A note for each named endpoint that does not answer, and is not shown because its member was
+/// Returns a note for each named endpoint that does not answer, and is not shown because its member was
 /// reached at another of its client URLs.
 pub(super) fn silent_listed_urls(
     silent: &[Endpoint],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Another etcd cluster on the same nodes, such as the one that kubespray makes for events: its names
-//! and addresses may be those of the cluster that is meant, its ports are not.
+//! Excludes other etcd clusters on the same nodes, such as kubespray's cluster for events. They can
+//! share the target's names and hosts, but not its ports.
 
 use std::collections::BTreeSet;
 
@@ -16,18 +16,18 @@ const CLIENT_PORT: u16 = 2379;
 /// Host and port.
 type Address = (String, u16);
 
-/// The addresses by which something speaks of its cluster.
+/// The addresses that a process or a member list gives for its cluster.
 #[derive(Clone, Debug, Default)]
 struct Addresses {
     peers: BTreeSet<Address>,
     clients: BTreeSet<Address>,
 }
 
-/// Takes the processes and answers of clusters that run beside the one that is meant out of the lists,
-/// and says so. Meant is the one that the `named` endpoints lead to, else the one on etcd's usual port.
+/// Removes the processes and responses of other clusters on the same nodes, and returns a note about
+/// them. The target is the cluster at the `named` endpoints, or else the one on etcd's default port.
 ///
-/// Members of one cluster name each other in their settings and lists; so does one that was started with
-/// a wrong list of its own, by its address at least. Whatever names no address stays.
+/// Members are grouped by the addresses in their settings and lists. One that was started with a wrong
+/// list still shares its own address with its cluster. Entries without any address are kept.
 pub(crate) fn exclude_other_clusters(
     named: &[Endpoint],
     known: &[ListedMember],
@@ -78,7 +78,7 @@ pub(crate) fn exclude_other_clusters(
     ))
 }
 
-/// Adds what speaks of one cluster to the others that do.
+/// Merges `new` with every cluster that shares an address with it.
 fn join(clusters: &mut Vec<Addresses>, mut new: Addresses) {
     if new.peers.is_empty() && new.clients.is_empty() {
         return;
@@ -129,16 +129,15 @@ impl Addresses {
         !self.peers.is_disjoint(&other.peers) || !self.clients.is_disjoint(&other.clients)
     }
 
-    /// Its client port, in an order that has etcd's usual one first.
+    /// Returns a sort key for the client port that puts etcd's default first.
     fn port(&self) -> (bool, u16) {
         let ports = self.clients.iter().map(|(_, port)| *port);
         let ports = ports.map(|port| (port != CLIENT_PORT, port));
         ports.min().unwrap_or((true, u16::MAX))
     }
 
-    /// Whether it has a host with the other one, and none of its ports. One that has a port of it
-    /// cannot run there beside it: it is a member that was started wrongly. Of an endpoint that answers
-    /// nothing it is not known to whom its port leads.
+    /// Whether this cluster shares a host with `other`, but no port. A shared port indicates a
+    /// misconfigured member instead. If `other` is only a silent endpoint, its cluster is unknown.
     fn runs_beside(&self, other: &Self) -> bool {
         if other.peers.is_empty() {
             return false;
@@ -153,7 +152,7 @@ impl Addresses {
     }
 }
 
-/// Those that lead to one machine.
+/// Parses the URLs, except loopback and wildcard addresses.
 fn specific<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
     urls.filter_map(|url| Endpoint::parse(url, true).ok())
         .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
@@ -180,7 +179,7 @@ mod tests {
     use diagnosis::model::EtcdConfig;
     use diagnosis::testing as build;
 
-    /// Member `index` of a cluster of `nodes` with these ports, as its own flags tell it.
+    /// Returns the process of member `index` in a cluster of `nodes` with these ports.
     fn process(index: usize, nodes: &[usize], client: u16, peer: u16) -> ProcessObservation {
         let list: Vec<String> = nodes
             .iter()
@@ -238,7 +237,7 @@ mod tests {
         assert_eq!(names, ["etcd-2379"; 2]);
         assert_eq!(probes, ["10.0.0.2:2379"]);
         assert!(told);
-        // Who names the other one means it.
+        // Naming an endpoint of the other cluster makes it the target.
         let (names, probes, _) = left(&["https://10.0.0.1:2383"], both());
         assert_eq!(names, ["etcd-2383"; 3]);
         assert_eq!(probes, ["10.0.0.2:2383"]);
@@ -247,7 +246,7 @@ mod tests {
     #[test]
     fn a_member_that_was_started_wrongly_stays() {
         let main = |index| process(index, ALL, 2379, 2380);
-        // Alone, and with a peer port that the others do not know.
+        // The member lists only itself, in one case with a peer port that the others do not know.
         for peer in [2380, 2390] {
             let wrong = process(2, &[2], 2379, peer);
             let mut processes = vec![main(1), wrong, main(3)];
@@ -257,7 +256,7 @@ mod tests {
             );
             assert_eq!(processes.len(), 3);
         }
-        // Each node made a cluster of its own: no neighbours, but several clusters.
+        // Each node has formed its own cluster, and all of them must be reported.
         let mut processes: Vec<_> = [1, 2, 3].map(|n| process(n, &[n], 2379, 2380)).into();
         assert_eq!(
             exclude_other_clusters(&[], &[], &mut processes, &mut Vec::new()),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which process runs which member.
+//! Matches processes to the members that they run.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -8,25 +8,22 @@ use std::cmp::Reverse;
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-/// A member of the list with what else is known of it.
+/// A listed member with its endpoints and its Kubernetes node.
 pub struct Listed<'a> {
-    /// The entry.
     pub member: &'a ListedMember,
-    /// Client endpoints that are its own.
     pub endpoints: &'a [Endpoint],
-    /// Its Kubernetes node.
     pub node: Option<&'a NodeObservation>,
 }
 
-/// A process that nobody has claimed yet.
+/// A process that has not been matched to a member yet.
 struct Unclaimed {
     process: ProcessObservation,
-    /// Who it is by the end of its log: read only where nothing better tells it.
+    /// The member id in its log, which is parsed only if no URL matches.
     logged: OnceCell<Option<MemberId>>,
 }
 
-/// What can show whose a process is, the surest first. A peer URL is the only thing that etcd itself
-/// keeps unique; two members may have one name.
+/// The tests that match a process to a member, most reliable first. etcd keeps only peer URLs unique,
+/// so two members can have the same name.
 const MATCHERS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
     |p, listed| p.advertises_peer_url(listed),
     |p, listed| p.clients().iter().any(|own| listed.endpoints.contains(own)),
@@ -35,13 +32,13 @@ const MATCHERS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
         let name = p.process.config.get("name");
         listed.member.is_started() && name == Some(&listed.member.name)
     },
-    // Added, and started with a wrong URL or name: still what runs on that host.
+    // A new member that was started with a wrong URL or name still matches by host.
     |p, listed| {
         let peers = peer_endpoints(listed.member);
         let is_there = |own: &Endpoint| peers.iter().any(|peer| peer.host == own.host);
         !listed.member.is_started() && p.clients().iter().any(is_there)
     },
-    // A pod whose settings are in a file of the node (RKE2) says only where it runs.
+    // A pod whose settings are in a file on the node (RKE2) can only match by node.
     |p, listed| {
         let node = listed.node.map(|node| &node.name);
         let is_there = p.process.node.is_some() && p.process.node.as_ref() == node;
@@ -49,8 +46,8 @@ const MATCHERS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
     },
 ];
 
-/// The process of each member, in their order; what is left in `processes` is nobody's, or it cannot
-/// be told whose it is. A wrong one would have the wrong member restarted or replaced.
+/// Returns each member's process, and leaves unmatched or ambiguous ones in `processes`. A wrong match
+/// would cause the wrong member to be restarted or replaced.
 pub fn owners(
     list: &[Listed<'_>],
     processes: &mut Vec<ProcessObservation>,
@@ -72,13 +69,13 @@ pub fn owners(
             let matches_only_this = |p: &Unclaimed| {
                 matches(p, listed)
                     && list.iter().filter(|other| matches(p, other)).count() == 1
-                    // What says that it is another one is not taken for this one by less.
+                    // A weaker test never overrides another member's peer URL.
                     && (rank == 0 || !list.iter().any(|other| p.advertises_peer_url(other)))
             };
             let claimed: Vec<usize> = (0..unclaimed.len())
                 .filter(|index| unclaimed.get(*index).is_some_and(matches_only_this))
                 .collect();
-            // Several lives of one member have its URL; of several with its name any may be another's.
+            // Processes with the same peer URL are runs of one member. Other ties are ambiguous.
             let best = match claimed.as_slice() {
                 [one] => Some(*one),
                 _ if rank == 0 => claimed.iter().copied().max_by_key(|index| {
@@ -99,7 +96,6 @@ pub fn owners(
 }
 
 impl Unclaimed {
-    /// Whether it advertises the member's peer URL.
     fn advertises_peer_url(&self, listed: &Listed<'_>) -> bool {
         let own = endpoints(&self.process, &["initial-advertise-peer-urls"]);
         let peers = peer_endpoints(listed.member);
@@ -128,13 +124,13 @@ impl Unclaimed {
     }
 }
 
-/// The ids that the process has written to its log.
+/// Returns the ids that the process has written to its log.
 pub(super) fn logged_identity(process: &ProcessObservation) -> Option<etcd_logs::Identity> {
     let lines = process.log.value()?.lines.iter().map(String::as_str);
     Some(etcd_logs::catalogue().ok()?.scan(lines).ok()?.identity)
 }
 
-/// Where a process says that its clients find it; the loopback says nothing of where.
+/// Returns a process's client endpoints, except loopback and wildcard addresses.
 pub(crate) fn client_endpoints(process: &ProcessObservation) -> Vec<Endpoint> {
     endpoints(process, &["advertise-client-urls", "listen-client-urls"])
 }
@@ -149,7 +145,6 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .collect()
 }
 
-/// A member's peer URLs as endpoints.
 pub(crate) fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
     member
         .peer_urls
@@ -166,7 +161,7 @@ mod tests {
     use diagnosis::model::{EtcdConfig, LogTail, Probe};
     use diagnosis::testing as build;
 
-    /// Two members of one name, which etcd permits.
+    /// Returns a list in which two members have the same name, which etcd permits.
     fn twins() -> Vec<ListedMember> {
         let twin = |index| ListedMember {
             name: "etcd1".to_owned(),
@@ -183,7 +178,7 @@ mod tests {
         }
     }
 
-    /// Where the process of each member was seen, and those of nobody.
+    /// Returns the `seen_on` of each member's process, followed by those of the unmatched processes.
     fn seen(list: &[ListedMember], mut processes: Vec<ProcessObservation>) -> Vec<String> {
         let endpoints: Vec<Vec<Endpoint>> = list
             .iter()
@@ -216,7 +211,7 @@ mod tests {
     fn of_two_members_with_one_name_each_has_its_own_process_or_none() {
         let named = "--name=etcd1";
         let second = "--initial-advertise-peer-urls=https://10.0.0.2:2380";
-        // The first one's engine does not answer.
+        // The first member's engine does not respond.
         let by_url = vec![process("b", &[named, second])];
         assert_eq!(seen(&twins(), by_url), ["-", "b", "-"]);
         let client = "--advertise-client-urls=https://10.0.0.2:2379";

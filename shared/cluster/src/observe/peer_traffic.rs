@@ -69,7 +69,7 @@ async fn is_heard(
     }
 }
 
-/// The bytes that `peer` has received from a member.
+/// Returns the number of bytes that `peer` has received from a member.
 fn received(peer: &MemberObservation, from: MemberId) -> Option<f64> {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
     Some(

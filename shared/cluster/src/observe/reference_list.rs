@@ -10,24 +10,21 @@ use super::EndpointProbes;
 use super::owners::logged_identity;
 use crate::access::ExpectedCluster;
 
-/// The member list that all else is compared with.
+/// The member list with which all other observations are compared.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReferenceList {
-    /// The cluster.
     pub cluster_id: Option<ClusterId>,
-    /// The members.
     pub members: Vec<ListedMember>,
-    /// How far it can be trusted.
+    /// Where the list came from, which decides how far it can be trusted.
     pub source: ListSource,
 }
 
-/// Chooses it: from members that answer linearizable reads, else from those that answer at all,
-/// else what an earlier run saw, else what the processes' own flags say.
+/// Chooses the list from members that serve linearizable reads, or else from any that respond, the
+/// cache, or the processes' flags, in that order.
 ///
-/// A member that was started anew by mistake makes a one-member cluster, which answers every read, also
-/// where the true one has lost its quorum: it never counts where another cluster lists its address. Of
-/// others the one that an earlier run saw comes first, then one with a quorum, then the one with the
-/// most answering members, the longer list, the higher raft term.
+/// A member that was bootstrapped again by mistake forms a one-member cluster that serves reads even if
+/// the real one has no quorum. It is ignored if another cluster lists its address. The remaining
+/// clusters are ranked by cached members, quorum, responding members, list length and raft term.
 pub fn choose(
     probes: &[EndpointProbes],
     processes: &[ProcessObservation],
@@ -100,7 +97,7 @@ fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
             .is_some_and(|(new, old)| supersedes(new, old))
 }
 
-/// Whether these make a cluster of one member whose peer URL is in the longer list of those.
+/// Whether `own` is a one-member cluster whose peer URL is in a longer list of `others`.
 fn is_lone_former_member(own: &[&EndpointProbes], others: &[&EndpointProbes]) -> bool {
     lists(own).all(|list| match list {
         [alone] => lists(others).any(|others| {
@@ -130,8 +127,8 @@ fn has_quorum(answer: &EndpointProbes) -> bool {
     answer.linearizable_read.value().is_some()
 }
 
-/// The list of the most advanced member, of those with a quorum where there are any: one that was
-/// removed while it was cut off has an old list.
+/// Returns the list of the most advanced member, preferring those with a quorum. A member that was
+/// removed during a partition has an outdated list.
 fn of_cluster(cluster: ClusterId, mut answers: Vec<&EndpointProbes>) -> Option<ReferenceList> {
     let all = answers.clone();
     answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
@@ -158,11 +155,11 @@ fn of_cluster(cluster: ClusterId, mut answers: Vec<&EndpointProbes>) -> Option<R
     })
 }
 
-/// What there is to say where the only cluster that answers is not the larger one that an earlier run
-/// saw at the same addresses: a member that was started anew by mistake calls itself healthy.
+/// Returns a warning if a larger, different cluster was cached at the same addresses. A member that was
+/// bootstrapped again by mistake reports itself as healthy.
 ///
-/// Where the first member of a cluster was bootstrapped alone, as kubeadm does, it gets its old ids again:
-/// then its data tell, which are older than those seen before.
+/// A first member that was bootstrapped alone, as with kubeadm, gets its old ids again. It is then
+/// recognised by a revision below the cached one.
 pub(crate) fn replaced_cluster_note(
     list: &ReferenceList,
     probes: &[EndpointProbes],
@@ -207,8 +204,8 @@ fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
     members
 }
 
-/// The list that the processes' `--initial-cluster` describes, with the ids that a first start
-/// derives from it. It is what was meant once, not what is.
+/// Builds a list from the processes' `--initial-cluster`, with the ids that a first start derives from
+/// it. The membership may have changed since then.
 fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
     let described = processes
         .iter()
@@ -331,7 +328,7 @@ mod tests {
         }
     }
 
-    /// Cluster 8, made by a new start at the address of member 2.
+    /// Returns a response from cluster 8, which was bootstrapped at the address of member 2.
     fn stranger() -> EndpointProbes {
         let mut probes = probes(2, &[2], true);
         if let Probe::Answered { value, .. } = &mut probes.member_list {
@@ -350,7 +347,7 @@ mod tests {
             for at in 0..=others.len() {
                 let mut answers = others.to_vec();
                 answers.insert(at, stranger());
-                // What a run against the stranger alone has remembered does not help it.
+                // The result is the same if an earlier run cached the one-member cluster.
                 let remembered = ListedMember {
                     id: MemberId(82),
                     ..entry(2)
@@ -361,7 +358,7 @@ mod tests {
                 }
             }
         }
-        // A cluster of one that nobody else lists is one.
+        // A one-member cluster is accepted if no other cluster lists it.
         let list = choose(&[stranger()], &[], &[]);
         assert_eq!(list.cluster_id, Some(ClusterId(8)));
     }
@@ -381,7 +378,8 @@ mod tests {
         let note = told(stranger(), &known, 0).unwrap();
         assert!(note.contains("3 members (m1, m2, m3)"), "{note}");
         assert_eq!(told(stranger(), &[], 0), None);
-        // Made smaller on purpose its data go on; started anew under its old ids they begin again.
+        // A cluster that was shrunk on purpose keeps its revision. One that was bootstrapped again does
+        // not.
         let smaller = || probes(1, &[1, 2], true);
         let revision = smaller().header().unwrap().revision;
         assert_eq!(told(smaller(), &known, revision), None);

@@ -7,32 +7,30 @@ use diagnosis::model::{MemberId, MetricSample};
 use etcetera::BaseStrategy as _;
 use jiff::SignedDuration;
 
-/// Too close together a rate is noise; too far apart it says nothing of now.
+/// A rate over a shorter interval is noisy, and one over a longer interval is out of date.
 const MIN_AGE: SignedDuration = SignedDuration::from_secs(5);
 const MAX_AGE: SignedDuration = SignedDuration::from_hours(1);
 
-/// The metrics that the last run saw, to take rates against. Numbers only, no secret.
+/// The previous run's metrics, from which rates are calculated. They contain no secrets.
 #[derive(Clone, Debug)]
 pub struct SampleCache {
     directory: PathBuf,
 }
 
 impl SampleCache {
-    /// `$XDG_CACHE_HOME/kubectl-etcd/metrics`.
+    /// Uses `$XDG_CACHE_HOME/kubectl-etcd/metrics`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
         Some(Self::at(&base.cache_dir().join("kubectl-etcd/metrics")))
     }
 
-    /// In another folder.
     pub fn at(directory: &Path) -> Self {
         Self {
             directory: directory.to_owned(),
         }
     }
 
-    /// The earlier sample of the same process, if it is of a useful age; then keeps `now` for the
-    /// next run. A cache that cannot be read or written is as good as none.
+    /// Stores `now`, and returns the previous sample if it is comparable. I/O errors are ignored.
     pub(crate) fn exchange(&self, member: MemberId, now: &MetricSample) -> Option<MetricSample> {
         let file = self.directory.join(format!("{member}.json"));
         let before: Option<MetricSample> = fs::read_to_string(&file)
@@ -51,7 +49,7 @@ impl SampleCache {
     }
 }
 
-/// Whether two samples are of one process life and of a useful distance.
+/// Whether two samples come from the same run of a process, and are a useful time apart.
 fn comparable(before: &MetricSample, now: &MetricSample) -> bool {
     let (Some(then), Some(at)) = (before.taken_at, now.taken_at) else {
         return false;

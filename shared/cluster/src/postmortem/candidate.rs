@@ -5,18 +5,16 @@ use diagnosis::model::{
 };
 use etcd_logs::{Severity, catalogue};
 
-/// A dead member whose files may explain a finding.
+/// A crashed member whose files may explain a finding.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
-    /// The finding's place in the list.
+    /// The index of the finding in the assessment.
     pub(super) finding: usize,
-    /// The member's id, where it is known.
     pub(super) member: Option<MemberId>,
-    /// What runs it, or would.
     pub(super) process: ProcessObservation,
 }
 
-/// The members that do not run, or not for long, and whose log blames their own files.
+/// Returns the stopped or crash-looping members whose logs report damaged files.
 pub(super) fn candidates(assessment: &Assessment) -> Vec<Candidate> {
     let members = assessment.observation.members.iter();
     members
@@ -29,7 +27,7 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
     let process = member.process.as_ref()?;
     let is_dead = match process.state {
         ProcessState::Exited | ProcessState::Restarting => true,
-        // A crash loop that was met in one of its short lives.
+        // A crash loop can be observed during one of its short runs.
         ProcessState::Running => process.restart_count.is_some_and(|count| count > 0),
         ProcessState::Paused | ProcessState::Created | ProcessState::Unknown => false,
     };
@@ -47,8 +45,8 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
     })
 }
 
-/// Whether one of its log signatures is about the database, the raft snapshots or the log (groups A
-/// to C of the catalogue).
+/// Whether a finding's log signatures concern the database, the raft snapshots or the WAL (groups A to
+/// C of the catalogue).
 fn blames_files(finding: &Finding) -> bool {
     let Ok(catalogue) = catalogue() else {
         return false;

@@ -11,36 +11,27 @@ use futures_util::StreamExt as _;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
-/// Room that stays free where the copy is kept.
+/// The space that must remain free in the temporary directory.
 const SPARE_BYTES: u64 = 64 * 1024 * 1024;
-/// Parts of the stream that wait to be written.
+/// How many chunks of the stream may wait to be written.
 const QUEUED_CHUNKS: usize = 16;
 
 /// Why a database was not copied.
 #[derive(Debug, Error)]
 pub(super) enum CopyError {
-    /// The engine.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// It is larger than was allowed.
     #[error("its size is {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
-    TooLarge {
-        /// Its size.
-        bytes: u64,
-    },
-    /// There is no room for the copy.
+    TooLarge { bytes: u64 },
     #[error("the temporary directory does not have enough space for a copy of {} MiB", bytes.div_ceil(1 << 20))]
-    NoSpace {
-        /// Its size.
-        bytes: u64,
-    },
-    /// The copy could not be written, or the stream broke off.
+    NoSpace { bytes: u64 },
+    /// The copy could not be written, or the stream ended early.
     #[error("the copy failed: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Copies the file `path` out of a container into a private file without a name: it is gone as soon
-/// as nobody has it open, however this program ends.
+/// Copies a file from a container to a private, unlinked file, which disappears however this program
+/// exits.
 pub(super) async fn copy_file(
     engine: &Engine,
     container: &str,
@@ -58,17 +49,17 @@ pub(super) async fn copy_file(
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
     let (parts, waiting) = mpsc::channel(QUEUED_CHUNKS);
     let (done, copied) = oneshot::channel();
-    // Unpacking and writing wait for a disk, which must not hold up the other members.
+    // Disk writes block, and must not delay the other members.
     std::thread::Builder::new().spawn(move || {
         let parts = ChunkReader {
             waiting,
             part: Bytes::new(),
         };
-        // Nobody to tell: the deadline has passed.
+        // The receiver is gone if the deadline has passed.
         let _ = done.send(unpack(parts, limit_bytes));
     })?;
     while let Some(part) = stream.next().await {
-        // The other side ends early only with an error of its own.
+        // The writer stops early only after an error, which is returned below.
         if parts.send(part?).await.is_err() {
             break;
         }
@@ -78,7 +69,7 @@ pub(super) async fn copy_file(
     Ok(copied.map_err(|_| io::Error::other("writing the file was interrupted"))??)
 }
 
-/// The first file of a tar.
+/// Extracts the first file of a tar archive.
 fn unpack(parts: ChunkReader, limit_bytes: u64) -> io::Result<File> {
     let mut archive = tar::Archive::new(parts);
     for entry in archive.entries()? {
@@ -111,7 +102,7 @@ fn unlinked_file() -> io::Result<File> {
     Ok(file)
 }
 
-/// A stream's parts, read on another thread.
+/// A blocking reader for the chunks of an async stream.
 struct ChunkReader {
     waiting: mpsc::Receiver<Bytes>,
     part: Bytes,

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Turns the reports of file checks into short sentences for a finding.
+
 use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict, printable};
 
-/// Faults that are named; the command tells of all.
+/// The most faults to list. The `db` command shows all of them.
 const MAX_FAULTS: usize = 2;
-/// Resources that are named, and objects of each.
+/// The most resources to list, and the most objects of each.
 const MAX_RESOURCES: usize = 4;
 const MAX_NAMES: usize = 3;
 
-/// What a whole data dir shows, in sentences for evidence.
+/// Describes the check of a data directory, as sentences for a finding's evidence.
 pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
     let mut found = report.database.as_ref().map(describe_database);
     let wal = report.wal.iter().flat_map(|wal| &wal.faults);
@@ -18,7 +20,7 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
         .filter_map(|s| s.fault.as_ref());
     let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
     if report.verdict == Verdict::Unknown {
-        // The member came back to life meanwhile: pages of two moments say nothing.
+        // The member restarted during the check, so the pages may be from different transactions.
         return Vec::new();
     }
     if !faults.is_empty() && report.database.as_ref().is_some_and(is_sound) {
@@ -27,7 +29,7 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
     found.into_iter().flatten().chain(faults).collect()
 }
 
-/// The same for a database alone.
+/// Describes the check of a database.
 pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
     if is_sound(report) {
         return vec![
@@ -45,7 +47,7 @@ pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
     found.iter().map(|text| printable(text)).collect()
 }
 
-/// The damage in the WAL or the raft snapshots.
+/// Describes the damage in the WAL or the raft snapshots.
 pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
     faults
         .filter(|fault| fault.severity == Severity::Damage)

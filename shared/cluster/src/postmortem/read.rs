@@ -20,7 +20,7 @@ use super::evidence::{describe_database, describe_file_faults, describe_files, i
 use super::location::{DataLocation, find};
 use crate::access::DiscoveredNodes;
 
-/// How long the files of this machine are read: some gigabytes from a good disk.
+/// The timeout for reading files, which is enough for several gigabytes on a fast local disk.
 const READ_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a copy through an engine may take.
 const COPY_DEADLINE: Duration = Duration::from_secs(120);
@@ -28,10 +28,11 @@ const COPY_DEADLINE: Duration = Duration::from_secs(120);
 /// The largest database that is read over ssh unless `--read-db` sets another limit.
 const SSH_LIMIT_BYTES: u64 = 256 << 20;
 
-/// How far to go for a dead member's files.
+/// Options for reading a crashed member's files.
 #[derive(Clone, Debug, Default)]
 pub struct PostmortemOptions {
-    /// Copy a database of up to so many bytes through its engine, where it is not on this machine.
+    /// The size limit for copying a remote database. Without it, none is copied through a Docker
+    /// engine.
     pub copy_bytes: Option<u64>,
     /// The Docker context that was named.
     pub docker_context: Option<String>,
@@ -39,8 +40,8 @@ pub struct PostmortemOptions {
     pub nodes: DiscoveredNodes,
 }
 
-/// Reads the files of members that died of them, where that is possible, and adds what they show
-/// to the findings. Never fails: what cannot be read adds nothing, or why.
+/// Checks the files of crashed members, and adds the results to their findings. It never fails: an
+/// unreadable file adds either nothing or the reason.
 pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptions) {
     let candidates = candidates(assessment);
     let results = join_all(candidates.iter().map(|one| examine(one, options))).await;
@@ -109,7 +110,7 @@ async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> 
             check: CheckOptions::for_this_machine(),
             wal_dir,
         };
-        // Another user's files, or none at all: the log has said enough.
+        // The files may be missing or belong to another user. The log's evidence is then enough.
         inspect(&data_dir, &options, &|_| ())
             .map_or_else(|_| Vec::new(), |report| describe_files(&report))
     };
@@ -191,8 +192,8 @@ async fn read_copy(file: File) -> Vec<String> {
     on_thread(COPY_DEADLINE, work).await
 }
 
-/// Works on a thread of its own, which nobody waits for when the time is over: the end of the
-/// program ends it.
+/// Runs `work` on a separate thread. After the deadline, the thread is abandoned until the program
+/// exits.
 async fn on_thread(
     deadline: Duration,
     work: impl FnOnce() -> Vec<String> + Send + 'static,

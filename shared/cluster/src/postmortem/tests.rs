@@ -17,7 +17,7 @@ const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23
     panic: freepages: failed to get all reachable pages (page 5: multiple references)\n\n\
     goroutine 99 [running]:\n";
 
-/// One member of this machine that ended with this log.
+/// Returns the assessment of one local member with this state and log.
 fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     let identity = db_report::wal_identity(&data_dir.join("member/wal"));
     let member = ListedMember {
@@ -81,7 +81,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     })
 }
 
-/// A data directory with the fixtures' log and the database that belongs to it, changed.
+/// Creates a data directory from the fixtures, and applies `change` to the database.
 fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
@@ -96,7 +96,7 @@ fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     dir
 }
 
-/// All evidence after the files were read.
+/// Checks the files and returns all evidence.
 fn evidence(mut assessment: Assessment) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -2,10 +2,10 @@
 
 use diagnosis::model::EtcdConfig;
 
-/// The same by the container's environment.
+/// Returns the candidate paths of a client's CA, certificate and key, best first.
 ///
-/// RKE1 sets `ETCDCTL_*`; kubeadm keeps a `healthcheck-client` pair beside the server's; RKE2 has a
-/// fixed folder; a peer certificate carries both usages everywhere; the server's own often does.
+/// RKE1 sets `ETCDCTL_*`, RKE2 has a fixed directory, and kubeadm keeps a `healthcheck-client` pair
+/// beside the server's. A peer certificate allows client use, and the server's often does too.
 pub fn certificate_paths(
     env: impl Fn(&str) -> Option<String>,
     config: &EtcdConfig,
@@ -26,7 +26,7 @@ pub fn certificate_paths(
         .and_then(|file| file.strip_suffix("/db/etcd/config"))
     {
         let file = |name: &str| format!("{directory}/tls/etcd/{name}");
-        // RKE2 mounts only the second kind into its pods.
+        // RKE2 mounts only one of these pairs into its pods.
         for pair in ["server-client", "client"] {
             found.push([
                 file("server-ca.crt"),

@@ -4,8 +4,8 @@ use diagnosis::model::EtcdConfig;
 
 use crate::Endpoint;
 
-/// Client endpoints that a configuration tells: its own, and the other members of its
-/// `--initial-cluster` at the same client port.
+/// Returns a server's client endpoint, followed by those of the other hosts in its `--initial-cluster`,
+/// which are assumed to use the same client port.
 pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
     let urls = |flag: &str| -> Vec<Endpoint> {
         let list = config.get(flag).unwrap_or_default();

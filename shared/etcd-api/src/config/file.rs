@@ -3,15 +3,14 @@
 use diagnosis::model::EtcdConfig;
 use serde_json::Value;
 
-/// The two sections whose entries are flags of other names (etcd server/embed/config.go).
+/// The TLS sections, with the prefix that turns their keys into flags (etcd server/embed/config.go).
 const SECTIONS: [(&str, &str); 2] = [
     ("client-transport-security", ""),
     ("peer-transport-security", "peer-"),
 ];
 
-/// etcd's own `--config-file` (YAML, keys are the flags' names): the scalar entries, and those of
-/// the two TLS sections under their flags' names. With such a file etcd reads neither its other
-/// flags nor its environment.
+/// Parses the scalar entries and the TLS sections of etcd's `--config-file` into flags. With such a
+/// file, etcd ignores its other flags and its environment.
 pub fn parse_config_file(path: &str, text: &str) -> Option<EtcdConfig> {
     let value: Value = base::yaml::parse(text).ok()?;
     let mut config = EtcdConfig {

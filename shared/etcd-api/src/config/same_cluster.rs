@@ -6,11 +6,11 @@ use diagnosis::model::EtcdConfig;
 
 use crate::Endpoint;
 
-/// Which of the etcd servers of one host are of the cluster that is meant, in their order.
+/// Returns, for each etcd server of one host, whether it belongs to the cluster to be checked.
 ///
-/// Kubernetes' events may be kept in a second etcd on the same nodes (kubespray: client port 2381),
-/// and it may be well where the first one is not. `ports` are the client ports of the cluster that is
-/// meant, where they are known; else it is the one that is not for events, with the lowest port.
+/// A second etcd on the same nodes may store Kubernetes events (kubespray: client port 2381), and can
+/// be healthy while the main one is not. `ports` are the target's client ports, if known. Otherwise the
+/// target is the cluster with the lowest port that is not for events.
 pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let rank = |config: &EtcdConfig| {
         let own = client_ports(config);
@@ -20,7 +20,7 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
     };
-    // The other one is gone from this host.
+    // This happens if the main etcd is missing from the host.
     let is_events_alone = matches!(rank(main), (true, true, _));
     configs
         .iter()
@@ -28,14 +28,14 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
         .collect()
 }
 
-/// Whether two servers of one host can be of the same cluster, as far as their settings tell.
+/// Whether the settings of two servers on one host allow them to be in the same cluster.
 pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
-    // A stranger that has opened the member's own files must not be lost sight of either.
+    // A foreign server that uses the member's name or files must be reported too.
     let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
     if is_shared("name") || is_shared("data-dir") {
         return true;
     }
-    // Who joins later has the earlier ones' peer URLs in his list.
+    // A member that joined later lists the peer URLs of the earlier ones.
     let peers = (peers(one), peers(other));
     if !peers.0.is_empty() && !peers.1.is_empty() {
         return !peers.0.is_disjoint(&peers.1);
@@ -44,7 +44,7 @@ pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
     ports.0.is_empty() || ports.1.is_empty() || !ports.0.is_disjoint(&ports.1)
 }
 
-/// By what kubespray calls it (roles/etcd/templates/etcd-events.env.j2).
+/// Recognises the names that kubespray uses (roles/etcd/templates/etcd-events.env.j2).
 fn is_for_events(config: &EtcdConfig) -> bool {
     let ends = |flag: &str, with: &str| config.get(flag).is_some_and(|value| value.ends_with(with));
     config.get("initial-cluster-token") == Some("k8s_events_etcd")
@@ -93,7 +93,7 @@ mod tests {
     fn an_etcd_for_events_is_another_cluster() {
         let main = config("etcd1", 2379, 2380, &["10.0.0.1", "10.0.0.2"]);
         let events = config("etcd1-events", 2381, 2382, &["10.0.0.1", "10.0.0.2"]);
-        // Made known by hand, without any word of events, on a lower port.
+        // This cluster has a lower port, and its settings do not mention events.
         let other = config("net", 2369, 2370, &["10.0.0.1"]);
         let no_flags = EtcdConfig::default();
         let with_data = |config: &EtcdConfig| {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The messages of etcd's gRPC API that this project uses, with the field numbers of
-//! etcd's api/etcdserverpb/rpc.proto and api/mvccpb/kv.proto (unchanged since 3.0; fields of later
-//! versions are simply absent from older servers' answers).
+//! The messages and fields of etcd's gRPC API that this project uses. The field numbers are from
+//! api/etcdserverpb/rpc.proto and api/mvccpb/kv.proto, and have not changed since 3.0. Older servers
+//! omit newer fields.
 
 mod cluster;
 mod header;

@@ -6,96 +6,52 @@ use base::error::{Explain, Kind};
 use kube::client::{AuthError, UpgradeConnectionError};
 use kube::config::KubeconfigError;
 
-/// Everything that can go wrong while talking to the Kubernetes API, translated once.
+/// A failure to use the Kubernetes API. `what` describes the request.
 #[derive(Debug, thiserror::Error)]
 pub enum KubeError {
-    /// The kubeconfig names no such context.
     #[error("the kubeconfig has no context named \"{name}\"")]
-    UnknownContext {
-        /// What was asked for.
-        name: String,
-        /// What there is.
-        known: Vec<String>,
-    },
-    /// The kubeconfig has no current context.
+    UnknownContext { name: String, known: Vec<String> },
     #[error("the kubeconfig has no current context")]
-    NoCurrentContext {
-        /// What there is.
-        known: Vec<String>,
-    },
-    /// The kubeconfig cannot be read or understood.
+    NoCurrentContext { known: Vec<String> },
     #[error("the kubeconfig {file} cannot be used: {why}")]
-    Kubeconfig {
-        /// The file or list of files.
-        file: String,
-        /// Why.
-        why: String,
-    },
-    /// There is no kubeconfig at all.
+    Kubeconfig { file: String, why: String },
     #[error("no kubeconfig or in-cluster credentials were found")]
     NoKubeconfig,
-    /// The kubeconfig's user has no credentials.
     #[error("no credentials for the API server {server}: {why}")]
     NoCredentials {
-        /// The server's address.
         server: String,
-        /// Why; never what a program or a file said of a token.
+        /// This never quotes text that could contain a token.
         why: String,
     },
-    /// The API server does not answer.
     #[error("the API server {server} is unreachable: {why}")]
-    Unreachable {
-        /// Its address.
-        server: String,
-        /// Why.
-        why: String,
-    },
-    /// The API server answers, and says no.
+    Unreachable { server: String, why: String },
+    /// The API server responded with an HTTP error status.
     #[error(
         "the API server {server} rejected the request for {what} with {code} {reason}: {message}"
     )]
     Answered {
-        /// Its address.
         server: String,
-        /// What was asked.
         what: String,
-        /// HTTP status.
         code: u16,
-        /// Its reason, such as "Forbidden".
+        /// The status reason, such as "Forbidden".
         reason: String,
-        /// Its message.
         message: String,
     },
-    /// It lives, and its own etcd does not answer it.
     #[error("the API server {server} is running, but cannot reach etcd")]
-    NoEtcd {
-        /// Its address.
-        server: String,
-    },
+    NoEtcd { server: String },
     /// A cloud provider runs etcd, so there is nothing to check.
     #[error("the control plane is managed by {provider}")]
-    Managed {
-        /// Its name, such as "Amazon EKS".
-        provider: &'static str,
-    },
-    /// It did not end in time.
+    Managed { provider: &'static str },
     #[error("the API server {server} did not finish {what} within {seconds} s")]
     TimedOut {
-        /// Its address.
         server: String,
-        /// What was asked.
         what: String,
-        /// The time allowed.
         seconds: u64,
     },
-    /// Anything else.
     #[error("the request to the API server {server} for {what} failed: {why}")]
     Other {
-        /// Its address.
         server: String,
-        /// What was asked.
         what: String,
-        /// Why.
         why: String,
     },
 }
@@ -104,10 +60,9 @@ impl KubeError {
     /// The [`Explain::id`] of [`Self::Managed`].
     pub const MANAGED: &str = "managed";
 
-    /// From a failed kubeconfig.
     pub(crate) fn from_kubeconfig(file: &str, error: &KubeconfigError) -> Self {
         let why = match error {
-            // The parser's own text shows the lines around the fault, hence tokens and keys.
+            // The parser's message quotes the surrounding lines, which can contain tokens and keys.
             KubeconfigError::Parse(error) => match error.location() {
                 Some(at) => format!("line {} is not valid", at.line()),
                 None => "it is not a kubeconfig".to_owned(),
@@ -120,7 +75,7 @@ impl KubeError {
         }
     }
 
-    /// From a failed request for `what`.
+    /// Classifies a failed request for `what`.
     pub(crate) fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
         let server = server.to_owned();
         let what = what.to_owned();
@@ -140,7 +95,7 @@ impl KubeError {
                 server,
                 why: root_cause(error),
             },
-            // An exec or a port-forward that is refused: the answer's text is not told.
+            // kube does not expose the response body of a refused exec or port-forward.
             kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => {
                 Self::Answered {
                     server,
@@ -169,7 +124,7 @@ impl KubeError {
     }
 }
 
-/// A failed login, also one in the middle of the work, when a token has run out.
+/// Finds an authentication error among the causes. A token can also expire in the middle of a run.
 fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -184,7 +139,7 @@ fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
 /// What messages call an exec plugin.
 pub(super) const PLUGIN: &str = "the credential plugin";
 
-/// How a plugin failed, with the last line of its stderr. Its stdout may hold a token.
+/// Describes a plugin's failure with the last line of its stderr. Its stdout may hold a token.
 pub(super) fn exit_reason(output: &std::process::Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let last = stderr.lines().rfind(|line| !line.trim().is_empty());
@@ -204,7 +159,7 @@ fn no_credentials(error: &AuthError) -> String {
     }
 }
 
-/// What the status of a refused exec or port-forward stands for.
+/// Explains the HTTP status of a refused exec or port-forward.
 fn refused_upgrade(code: u16) -> &'static str {
     match code {
         401 => "not logged in",
@@ -217,7 +172,7 @@ fn refused_upgrade(code: u16) -> &'static str {
     }
 }
 
-/// The innermost cause: the outer texts of kube only repeat it.
+/// Returns the innermost cause, which kube's outer messages only repeat.
 fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut last = error;
     while let Some(inner) = last.source() {
@@ -239,24 +194,24 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
 }
 
 impl KubeError {
-    /// Whether the API server is there and turned the request down.
+    /// Whether the API server is reachable and rejected the request.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
             || matches!(self, Self::Managed { .. })
     }
 
-    /// Whether it is the answer to a question about readiness that names etcd among the checks that failed
-    /// (`[-]etcd failed: reason withheld`; `etcd-readiness` from 1.26).
+    /// Whether this is a `/readyz` response in which an etcd check failed
+    /// (`[-]etcd failed: reason withheld`, or `etcd-readiness` from 1.26).
     pub(crate) fn blames_etcd(&self) -> bool {
         matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
     }
 
-    /// Whether a load balancer or an election of etcd's explains it, so that another try helps.
+    /// Whether a retry may succeed, because a load balancer or an etcd election can cause this error.
     pub fn is_transient(&self) -> bool {
         match self {
-            // A certificate that does not fit will not fit in a moment either.
+            // A certificate error is permanent.
             Self::Unreachable { why, .. } => !why.contains("certificate"),
-            // A server that has just started has not heard of the roles that its bindings name.
+            // A server that has just started may not have loaded the roles that its bindings name.
             Self::Answered {
                 code: 403, message, ..
             } => message.contains("RBAC: ") && message.contains(" not found"),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads and merges kubeconfig files as kubectl does, and resolves the selected context.
+
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -30,7 +32,6 @@ impl Fleet {
         Ok(Self(Arc::new(kubeconfig)))
     }
 
-    /// The names of its contexts.
     pub fn context_names(&self) -> BTreeSet<String> {
         self.0
             .contexts
@@ -47,18 +48,17 @@ impl std::fmt::Debug for Fleet {
     }
 }
 
-/// The kubeconfig context that is meant.
+/// The selected kubeconfig context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CurrentContext {
-    /// Its name.
     pub name: String,
-    /// What tells its cluster from every other. The name does not: each cluster of kubeadm is
-    /// `kubernetes-admin@kubernetes`, and many an API server is `https://10.0.0.1:6443`. No secret.
+    /// Identifies the cluster, and contains no secret. The name and address are not enough: every
+    /// kubeadm cluster is `kubernetes-admin@kubernetes`, and many use `https://10.0.0.1:6443`.
     pub fingerprint: String,
 }
 
-/// The current context (or the one asked for), without touching the network.
-/// `None` where there is no kubeconfig; an error where the one asked for does not exist.
+/// Returns the selected context without using the network, or `None` if there is no kubeconfig. It
+/// fails if the requested context does not exist.
 pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, KubeError> {
     let chosen = ResolvedContext::read(options)?;
     Ok(chosen.map(|chosen| CurrentContext {
@@ -67,7 +67,7 @@ pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, 
     }))
 }
 
-/// The names of all contexts; none where there is no kubeconfig.
+/// Lists the contexts. The list is empty if there is no kubeconfig.
 pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
     let contexts = read(options)?.map(|kubeconfig| kubeconfig.contexts);
     Ok(contexts
@@ -77,28 +77,28 @@ pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
         .collect())
 }
 
-/// Whether the chosen context's user can be used without a program that might ask a person.
+/// Whether the selected user logs in without a plugin that might prompt.
 pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
     match ResolvedContext::read(options) {
         Ok(Some(chosen)) => chosen.user.exec.is_none() && chosen.user.auth_provider.is_none(),
-        // A pod's own account asks nobody.
+        // A service account never prompts.
         Ok(None) => true,
         Err(_) => false,
     }
 }
 
-/// What is meant of a kubeconfig.
+/// A kubeconfig context with its cluster and user.
 pub(super) struct ResolvedContext {
     /// The context's name.
     pub name: String,
     cluster: Cluster,
     pub user: AuthInfo,
-    /// The files, for messages.
+    /// The kubeconfig paths, for messages.
     files: String,
 }
 
 impl ResolvedContext {
-    /// `None` where there is no kubeconfig.
+    /// Returns `None` if there is no kubeconfig.
     pub fn read(options: &KubeOptions) -> Result<Option<Self>, KubeError> {
         let kubeconfig = match &options.fleet {
             Some(Fleet(parsed)) => Some(Arc::clone(parsed)),
@@ -152,14 +152,14 @@ impl ResolvedContext {
             Some(&self.name),
             cluster.server.as_ref(),
             cluster.tls_server_name.as_ref(),
-            // The same private address leads elsewhere.
+            // Behind another proxy, the same private address is another server.
             cluster.proxy_url.as_ref(),
             ca.as_ref(),
         ];
         fingerprint(&parts.map(|part| part.map(String::as_bytes).unwrap_or_default()))
     }
 
-    /// The client's configuration. (kube's own takes `NO_PROXY` for a list of proxies.)
+    /// Builds the client's configuration. kube's own loader mistakes `NO_PROXY` for a list of proxies.
     pub fn config(self) -> Result<Config, KubeError> {
         let file = self.files.clone();
         let unusable = |why: String| KubeError::Kubeconfig {
@@ -223,13 +223,13 @@ fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
     let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
     let Some(listed) = listed else {
         return match Kubeconfig::read() {
-            // No file at its usual place is no error: kubectl works without one, too.
+            // As in kubectl, a missing default file is not an error.
             Err(KubeconfigError::FindPath) => Ok(None),
             Err(error) if is_missing(&error) => Ok(None),
             read => read.map(Some).map_err(unusable),
         };
     };
-    // Files of the list that are not there are passed over (client-go tools/clientcmd/loader.go).
+    // Missing files in the list are skipped (client-go tools/clientcmd/loader.go).
     let mut merged: Option<Kubeconfig> = None;
     for path in std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()) {
         let next = match Kubeconfig::read_from(path) {
@@ -289,7 +289,7 @@ mod tests {
         }
     }
 
-    /// What every kubeadm cluster's file looks like.
+    /// Returns a kubeconfig with the names that every kubeadm cluster uses.
     fn kubeconfig(server: &str, ca: &str) -> String {
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: kubernetes-admin@kubernetes\n\

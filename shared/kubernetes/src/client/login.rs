@@ -13,7 +13,7 @@ use super::kubeconfig::ResolvedContext;
 use super::{credential_plugin, kuberc, oidc};
 use crate::{Fleet, KubeError};
 
-/// Which cluster is meant: kubectl's flags.
+/// The kubectl flags that select a cluster and a user.
 #[derive(Clone, Debug, Default)]
 pub struct KubeOptions {
     /// `--kubeconfig`.
@@ -33,36 +33,32 @@ pub struct KubeOptions {
     pub impersonate_groups: Vec<String>,
     /// `--kube-insecure-skip-tls-verify`.
     pub insecure: bool,
-    /// Time allowed for a connection.
     pub connect_timeout: Option<Duration>,
-    /// Time allowed for a request; `None` = no limit.
+    /// `None` means no limit.
     pub request_timeout: Option<Duration>,
 }
 
-/// A chosen API server.
+/// The clients for one API server.
 #[derive(Clone)]
 pub struct KubeTarget {
-    /// Its address.
+    /// The server's URL.
     pub server: String,
-    /// The context it came from; `None` inside a pod.
+    /// The kubeconfig context, or `None` with a pod's service account.
     pub context: Option<String>,
-    /// The client.
     pub client: Client,
-    /// The same without a limit on how long an answer may take: an exec and a port-forward last as
-    /// long as they are used.
+    /// A client without timeouts, because an exec or a port-forward stays open while it is used.
     pub streams: Client,
-    /// See [`Selection::fleet`].
+    /// See [`KubeOptions::fleet`].
     pub(crate) in_fleet: bool,
     /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
     pub(crate) has_run_helper: Arc<AtomicBool>,
 }
 
-/// How long a program of the kubeconfig may take to fetch credentials where a person may have to type
-/// or to confirm something, and where there is none.
+/// How long a credential plugin may take with a terminal, where it can prompt, and without one.
 const INTERACTIVE_LOGIN_TIMEOUT: Duration = Duration::from_secs(180);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An API server and how to log in to it: what the kubeconfig's files say. Nothing was run or sent.
+/// The kubeconfig's settings for an API server, before any plugin has run or any request is sent.
 pub struct KubeLogin {
     /// The server's address.
     pub server: String,
@@ -72,10 +68,7 @@ pub struct KubeLogin {
 }
 
 impl KubeLogin {
-    /// Reads the kubeconfig, else the pod's own account.
-    ///
-    /// # Errors
-    /// They are not there or cannot be used.
+    /// Reads the kubeconfig, or else the pod's service account.
     pub fn load(options: &KubeOptions) -> Result<Self, KubeError> {
         let (mut config, context) = match ResolvedContext::read(options)? {
             Some(chosen) => {
@@ -101,7 +94,7 @@ impl KubeLogin {
         }
         config.connect_timeout = options.connect_timeout;
         config.read_timeout = options.request_timeout;
-        // Else the time since the last answer counts, however long ago that was.
+        // Otherwise the read timeout would include the idle time since the last response.
         config.reset_reader_on_write = true;
         let server = config.cluster_url.to_string();
         Ok(Self {
@@ -112,11 +105,7 @@ impl KubeLogin {
         })
     }
 
-    /// Makes the clients. Where the kubeconfig names a program for the credentials it is run, and other
-    /// work goes on meanwhile.
-    ///
-    /// # Errors
-    /// There are no credentials, or none in time.
+    /// Creates the clients. Any credential plugin runs with a timeout and does not block other tasks.
     pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
         let server = self.server.clone();
         let no_credentials = |why| KubeError::NoCredentials {
@@ -177,7 +166,7 @@ impl KubeLogin {
         let mut without_timeouts = self.config.clone();
         without_timeouts.read_timeout = None;
         without_timeouts.write_timeout = None;
-        // Who asks decides whether to ask again, and for how long: kube alone would go on for minutes.
+        // Callers decide whether to retry, because kube would retry for minutes.
         let mut config = self.config;
         config.default_retry = false;
         let client = |config: Config| {
@@ -196,7 +185,7 @@ impl KubeLogin {
 }
 
 impl KubeTarget {
-    /// Reads the kubeconfig (else the pod's own account) and makes a client; nothing is sent yet.
+    /// Reads the kubeconfig or the pod's service account, and logs in.
     pub async fn load(options: &KubeOptions) -> Result<Self, KubeError> {
         KubeLogin::load(options)?.log_in().await
     }

@@ -3,12 +3,10 @@
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-/// The proxy that leads to an API server, as kubectl chooses it (Go's net/http ProxyFromEnvironment):
-/// `own` is the kubeconfig's `proxy-url`, else it is the environment's, but not to this machine and
-/// not where `NO_PROXY` names the server.
+/// Chooses the proxy for an API server as kubectl does (Go's net/http ProxyFromEnvironment). `own` is
+/// the kubeconfig's `proxy-url`. Otherwise the environment applies, except for loopback and `NO_PROXY`.
 ///
-/// # Errors
-/// Where it stands, if it is no URL; never the URL itself, which may hold a password.
+/// An error names the invalid setting but not its value, which may contain a password.
 pub(super) fn proxy_to(
     server: &Uri,
     own: Option<&str>,
@@ -35,7 +33,7 @@ pub(super) fn proxy_to(
     if entries.any(|entry| entry == "*" || Some(entry) == authority) {
         return Ok(None);
     }
-    // Go takes `*.example.org` for `.example.org`.
+    // Go treats `*.example.org` as `.example.org`.
     let exempt = exempt.replace("*.", ".");
     let rules = Matcher::builder().all("http://proxy").no(exempt).build();
     if rules.intercept(server).is_none() {
@@ -44,7 +42,7 @@ pub(super) fn proxy_to(
     url(&found).map(Some).ok_or(place)
 }
 
-/// Without a scheme it is http, as for Go.
+/// Parses a proxy URL. As in Go, the default scheme is http.
 fn url(text: &str) -> Option<Uri> {
     if text.contains("://") {
         return text.parse().ok();

@@ -8,17 +8,15 @@ use crate::{KubeError, KubeTarget};
 /// `--etcd-healthcheck-timeout` and `--etcd-readycheck-timeout`).
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the API server answers, and says that its own etcd does not: then it answers nothing that lies
-/// there, or only after long waits.
+/// Whether the API server is up but reports that its etcd is not. Requests for stored objects then fail
+/// or take very long.
 pub async fn is_up_without_etcd(target: &KubeTarget) -> bool {
     let result = tokio::time::timeout(TIMEOUT, is_ready(target)).await;
     result.is_ok_and(|answer| answer.is_err_and(|error| error.blames_etcd()))
 }
 
-/// Asks `/readyz` (from Kubernetes 1.16), which every account may.
-///
-/// # Errors
-/// It is not ready, then its text has a line for each check; or it does not answer.
+/// Queries `/readyz` (from Kubernetes 1.16), which every account may read. If the server is not ready,
+/// the error message has a line for each check.
 pub async fn is_ready(target: &KubeTarget) -> Result<(), KubeError> {
     let failed = |error| KubeError::from_request(&target.server, "its readiness", &error);
     let request = http::Request::get("/readyz").body(Vec::new());

@@ -10,9 +10,8 @@ use crate::{KubeOptions, KubeTarget};
 /// Roles of the nodes that etcd runs on.
 const ROLES: [&str; 3] = ["etcd", "control-plane", "master"];
 
-/// The nodes that may run etcd, with their address: those with such a role, else all. For
-/// completion: `None` at any failure, and where the kubeconfig's user would have to be asked (an
-/// exec plugin may open a browser).
+/// Lists the names and addresses of the nodes with one of [`ROLES`], or else of all nodes, for shell
+/// completion. Returns `None` on any error, or if the login could prompt or open a browser.
 pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, String)>> {
     if !is_non_interactive(options) {
         return None;

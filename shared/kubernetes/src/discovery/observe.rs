@@ -14,7 +14,7 @@ use super::sources::discover;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 use crate::{KubeError, KubeTarget};
 
-/// Where a cluster's own etcd and API servers are, and by which labels.
+/// The namespaces and label selectors of a cluster's own etcd and API server pods.
 const CONTROL_PLANE_SELECTORS: &[(&str, &str)] = &[
     ("kube-system", "component in (etcd,kube-apiserver)"),
     (
@@ -24,8 +24,8 @@ const CONTROL_PLANE_SELECTORS: &[(&str, &str)] = &[
     ("openshift-etcd", "k8s-app=etcd"),
 ];
 
-/// By which labels operators and charts mark etcd pods, in any namespace. Asked only where the
-/// cluster shows no etcd of its own.
+/// The label selectors of etcd pods from operators and charts. They are tried in all namespaces, but
+/// only if the cluster shows no etcd of its own.
 const APPLICATION_SELECTORS: &[&str] = &[
     "app in (etcd,etcd-statefulset)",
     "app.kubernetes.io/name=etcd",
@@ -33,19 +33,17 @@ const APPLICATION_SELECTORS: &[&str] = &[
     "etcd_cluster",
 ];
 
-/// What the API told.
+/// Everything that was found through the API.
 #[derive(Clone, Debug)]
 pub struct ApiDiscovery {
-    /// As plain data for the observation.
     pub observation: KubernetesObservation,
-    /// etcd.
     pub etcd: EtcdDeployment,
-    /// The processors of the nodes, by name.
+    /// Maps each node's name to its CPU architecture.
     pub architectures: BTreeMap<String, String>,
 }
 
-/// Asks the API for its version, the nodes and the etcd pods, and finds where etcd is.
-/// With a namespace only that one's pods count.
+/// Queries the server version, the nodes and the pods, and finds etcd in them. With a namespace, only
+/// its pods are considered.
 pub async fn observe(
     target: &KubeTarget,
     namespace: Option<&str>,
@@ -60,13 +58,13 @@ pub async fn observe(
     let mut notes = Vec::new();
     let mut objects = ApiObjects {
         version: version.map(|v| v.git_version).unwrap_or_default(),
-        // That one is the cluster's own.
+        // kube-system holds the cluster's own etcd.
         of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
         ..ApiObjects::default()
     };
     match (nodes, &pods) {
         (Ok(nodes), _) => objects.nodes = nodes.items,
-        // Without the nodes the pods still tell most.
+        // The pods give most of the information even without the nodes.
         (Err(error @ kube::Error::Api(_)), Ok(_)) => {
             notes.push(failed(target, "the nodes", &error).to_string());
         }
@@ -74,7 +72,7 @@ pub async fn observe(
     }
     match pods {
         Ok(pods) => objects.pods = pods,
-        // Half an answer would make another cluster of it: an API server that has just gone away.
+        // The API server has just failed, and a partial result would misidentify the cluster.
         Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
         Err(error) => notes.push(error.to_string()),
     }
@@ -144,7 +142,7 @@ fn failed(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
     KubeError::from_request(&target.server, what, error)
 }
 
-/// The pods of the cluster's own etcd and API servers, or all of one namespace.
+/// Lists the cluster's own etcd and API server pods, or all pods of one namespace.
 async fn control_plane_pods(
     target: &KubeTarget,
     namespace: Option<&str>,
@@ -169,7 +167,7 @@ async fn control_plane_pods(
     for (namespace, answer) in join_all(requests).await {
         match answer {
             Ok(list) => found.extend(list.items),
-            // That one is there in OpenShift alone; elsewhere nobody has rights in it.
+            // This namespace exists only on OpenShift, so other users have no permissions in it.
             Err(_) if namespace == "openshift-etcd" => {}
             Err(error) => refused = refused.or(Some(error)),
         }
@@ -180,7 +178,7 @@ async fn control_plane_pods(
     }
 }
 
-/// The etcd pods of operators and charts, wherever they are; what was refused, in words.
+/// Lists the etcd pods of operators and charts in all namespaces, with a note if a request failed.
 async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
     let requests = APPLICATION_SELECTORS.iter().map(|labels| async move {
         let pods: Api<Pod> = Api::all(target.client.clone());

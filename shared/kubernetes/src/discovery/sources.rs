@@ -10,10 +10,10 @@ use super::source::{
 use crate::model::objects::node_label;
 use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 
-/// Looks at the objects for one kind of place.
+/// Recognises one kind of deployment.
 type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
 
-/// Every source, in the order in which they are asked; the last one always has an answer.
+/// The sources in the order in which they are tried. The last one always matches.
 pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
     ("rke2", Some(Distribution::Rke2), rke2::find),
     ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),
@@ -26,20 +26,18 @@ pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
     ("none", None, none::find),
 ];
 
-/// What was discovered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Discovery {
-    /// Which source found it.
+    /// The name of the source that matched.
     pub source: &'static str,
-    /// What it found.
     pub found: EtcdDeployment,
-    /// The nodes that carry etcd, or would.
+    /// The nodes that run etcd or are expected to.
     pub nodes: Vec<NodeObservation>,
 }
 
-/// Finds etcd: the first source that knows it.
+/// Returns the result of the first source that matches.
 pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
-    // Whoever names a namespace means the etcd in it, whatever the nodes carry.
+    // If the user named a namespace, the etcd on the nodes is not the target.
     let is_of_nodes = |name: &str| matches!(name, "talos" | "node-role");
     let mut sources = SOURCES
         .iter()
@@ -60,7 +58,7 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     })
 }
 
-/// The distributions whose etcd does not appear in the API at all.
+/// Recognises the distributions whose etcd does not appear in the API at all.
 fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
     if objects.any_version_contains("+k0s") {
         return Some(Distribution::K0s);
@@ -73,8 +71,8 @@ fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
         .then_some(Distribution::Canonical)
 }
 
-/// The nodes that carry etcd: those labelled so, and those with an etcd pod; else the control plane.
-/// A control-plane node that has lost its pod is among them.
+/// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role, it
+/// adds the control-plane nodes, so that one that has lost its pod is included.
 fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservation> {
     let has_pod = |name: &str| {
         found
@@ -87,7 +85,7 @@ fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservati
         .filter_map(|node| node.metadata.name.as_deref())
         .collect();
     let any_labelled = objects.nodes.iter().any(has_etcd_role);
-    // kubespray puts a third member on a worker where there are two control planes.
+    // With two control-plane nodes, kubespray puts the third member on a worker.
     let has_endpoint = |node: &Node| {
         let facts = node_observation(node);
         let mut endpoints = found.endpoints.iter();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Objects of real and described clusters (`tests/fixtures/api`) and what is found in each.
+//! Runs the discovery on the recorded and constructed API objects in `tests/fixtures/api`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +23,7 @@ fn found_in(name: &str) -> Discovery {
     discover(&objects).unwrap_or_else(|| panic!("{name}: nothing"))
 }
 
-/// (fixture, source, how it runs, pods, nodes that carry it, first endpoint)
+/// (fixture, source, placement, number of pods, number of etcd nodes, first endpoint)
 const CASES: &[(&str, &str, Placement, usize, usize, &str)] = &[
     (
         "kubeadm-1.20",
@@ -205,7 +205,7 @@ fn every_fixture_has_a_case_and_is_found() {
             "{name}: {}",
             found.what
         );
-        // RKE2 and k3s have conditions of their own that are True where all is well.
+        // RKE2 and k3s add conditions that are True on a healthy node.
         assert!(etcd_nodes.iter().all(|n| n.pressures.is_empty()), "{name}");
         if *placement == Placement::Nowhere {
             assert!(!found.notes.is_empty(), "{name} says why there is none");
@@ -288,7 +288,7 @@ fn settings_are_read_from_scripts_variables_and_environment() {
     );
 }
 
-/// A tenant's etcd is meant, not that of the cluster that it runs on.
+/// The target is a tenant's etcd, not that of the hosting cluster.
 #[test]
 fn a_named_namespace_is_not_answered_with_the_nodes_etcd() {
     let mut of_nodes = 0;

@@ -1,34 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tracks the helper pods that this process must remove before it exits.
+
 use std::cell::RefCell;
 use std::sync::Arc;
 
 use crate::KubeTarget;
 
-/// What is to be removed when the program ends, whatever way it ends.
+/// A helper pod to remove when the program exits.
 #[derive(Clone)]
 pub(super) struct Entry {
     pub target: Arc<KubeTarget>,
     pub namespace: String,
     pub name: String,
     pub node: String,
-    /// Whether the API server has answered: else it may be about to make it.
+    /// Whether the creation request has completed. If not, the pod may still appear.
     pub answered: bool,
-    /// Whether its kubelet could not be reached.
     pub is_kubelet_unreachable: bool,
 }
 
 thread_local! {
-    // The programs run on one thread; a list beside the pods themselves survives dropped futures.
+    // The plugins are single-threaded. A list outside the pods' handles survives dropped futures.
     static ENTRIES: RefCell<Vec<Entry>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Notes a pod and its ConfigMap.
+/// Registers a pod and its ConfigMap for removal.
 pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, node: &str) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut known = entries.iter_mut();
         match known.find(|entry| entry.name == name && entry.namespace == namespace) {
-            // Made anew: the answer to the last wish says nothing of this one.
+            // The pod is being created again, so the earlier response no longer applies.
             Some(entry) => entry.answered = false,
             None => entries.push(Entry {
                 target: Arc::clone(target),
@@ -42,7 +43,7 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
     });
 }
 
-/// The API server has answered the wish for it.
+/// Records that the creation request has completed.
 pub(super) fn mark_answered(namespace: &str, name: &str) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut known = entries.iter_mut();
@@ -53,7 +54,7 @@ pub(super) fn mark_answered(namespace: &str, name: &str) {
     });
 }
 
-/// Whether its kubelet could be reached last.
+/// Records whether the latest request reached the pod's kubelet.
 pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reached: bool) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut known = entries.iter_mut();
@@ -64,7 +65,6 @@ pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reached: boo
     });
 }
 
-/// Whether this program removes it at its end.
 pub(super) fn is_registered(namespace: &str, name: &str) -> bool {
     ENTRIES.with_borrow(|entries| {
         let mut all = entries.iter();
@@ -72,7 +72,6 @@ pub(super) fn is_registered(namespace: &str, name: &str) -> bool {
     })
 }
 
-/// Forgets one that is gone.
 pub(super) fn unregister(namespace: &str, name: &str) {
     ENTRIES.with_borrow_mut(|entries| {
         entries.retain(|entry| entry.name != name || entry.namespace != namespace);

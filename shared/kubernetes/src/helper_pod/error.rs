@@ -5,115 +5,60 @@ use diagnosis::model::RefusalId;
 
 use crate::KubeError;
 
-/// Why there is no helper pod.
+/// A failure to start, use or remove a helper pod.
 #[derive(Debug, thiserror::Error)]
 pub enum HelperPodError {
-    /// The API server or the kubelet.
     #[error(transparent)]
     Api(#[from] KubeError),
-    /// The account has no permission to it.
     #[error("no permission to {verb} {what} in namespace {namespace}: {message}")]
     Forbidden {
-        /// `create`, `delete`, …
+        /// The RBAC verb, such as `create`.
         verb: &'static str,
-        /// `pods`, `configmaps`, `pods/exec`.
+        /// The RBAC resource, such as `pods/exec`.
         what: &'static str,
-        /// Namespace.
         namespace: String,
-        /// The API server's words.
         message: String,
     },
-    /// An admission turned it down.
+    /// An admission controller rejected the pod.
     #[error("the cluster does not admit a helper pod on node {node}: {message}")]
-    NotAdmitted {
-        /// Node.
-        node: String,
-        /// The admission's words.
-        message: String,
-    },
-    /// AlwaysPullImages.
+    NotAdmitted { node: String, message: String },
     #[error(
         "the admission plugin AlwaysPullImages makes node {node} pull {image} before the helper may run"
     )]
-    AlwaysPull {
-        /// Node.
-        node: String,
-        /// Image.
-        image: String,
-    },
-    /// The image is not on the node.
+    AlwaysPull { node: String, image: String },
     #[error("the image {image} is not on node {node} ({why})")]
     NoImage {
-        /// Node.
         node: String,
-        /// Image.
         image: String,
-        /// The kubelet's word.
         why: String,
     },
-    /// A folder of the node that it needs is not there.
     #[error("node {node} lacks a path that the helper pod needs: {why}")]
-    MissingPath {
-        /// Node.
-        node: String,
-        /// The kubelet's word.
-        why: String,
-    },
-    /// The kubelet does not run it.
+    MissingPath { node: String, why: String },
     #[error("the kubelet of node {node} did not start the helper pod within {seconds} s: {last}")]
     NotStarted {
-        /// Node.
         node: String,
-        /// The time allowed.
         seconds: u64,
-        /// What was seen last.
         last: String,
     },
-    /// The kubelet takes no notice of it.
     #[error(
         "the kubelet of node {node} did not pick up the helper pod within {seconds} s: it is not \
          running, or cannot reach the API server"
     )]
-    NotPickedUp {
-        /// Node.
-        node: String,
-        /// The time allowed.
-        seconds: u64,
-    },
+    NotPickedUp { node: String, seconds: u64 },
     /// The API server cannot reach the kubelet.
     #[error("the kubelet of node {node} is unreachable: {message}")]
-    KubeletUnreachable {
-        /// Node.
-        node: String,
-        /// The API server's words.
-        message: String,
-    },
+    KubeletUnreachable { node: String, message: String },
     /// A request timed out, or the connection was lost before the response was complete.
     #[error("the helper pod on node {node} did not respond, or the connection to it was lost")]
-    NoResponse {
-        /// Node.
-        node: String,
-    },
-    /// It was deleted, and its kubelet does not take it away.
+    NoResponse { node: String },
     #[error("the helper pod on node {node} still exists {seconds} s after it was deleted")]
-    NotRemoved {
-        /// Node.
-        node: String,
-        /// The time allowed.
-        seconds: u64,
-    },
-    /// It ended by itself.
+    NotRemoved { node: String, seconds: u64 },
     #[error("the helper pod on node {node} exited: {why}")]
-    Ended {
-        /// Node.
-        node: String,
-        /// Why.
-        why: String,
-    },
+    Ended { node: String, why: String },
 }
 
 impl HelperPodError {
-    /// A failed creation or deletion of an object.
+    /// Classifies a failed request to `verb` the resource `what`.
     pub(super) fn from_request(
         error: KubeError,
         verb: &'static str,
@@ -130,7 +75,8 @@ impl HelperPodError {
                 namespace: namespace.to_owned(),
                 message,
             },
-            // k8s `pkg/registry/core/pod/rest/subresources.go`, through apimachinery's proxy.
+            // The message comes from apimachinery's proxy (kubernetes
+            // pkg/registry/core/pod/rest/subresources.go).
             KubeError::Answered {
                 code: 500..=504,
                 message,
@@ -151,7 +97,7 @@ impl HelperPodError {
         }
     }
 
-    /// Whether it was not answered, or not to the end, so that asking anew helps.
+    /// Whether the response was missing or incomplete, so that a retry may succeed.
     pub fn is_unanswered(&self) -> bool {
         matches!(
             self,
@@ -159,7 +105,7 @@ impl HelperPodError {
         )
     }
 
-    /// Id of the refusal that it is, where nothing was changed because of it.
+    /// Returns the refusal that this error amounts to if nothing has been changed.
     pub fn refusal_id(&self) -> Option<RefusalId> {
         match self {
             Self::Forbidden { .. } => Some(RefusalId::NoRight),
@@ -178,8 +124,8 @@ impl HelperPodError {
     }
 }
 
-/// RBAC's words: `User "x" cannot create resource "pods" in API group "" in the namespace "y"`.
-/// Pod Security and quotas answer 403, too, with words of their own.
+/// Matches `User "x" cannot create resource "pods" in API group "" in the namespace "y"`. Pod Security
+/// and quotas also respond with 403, but with other messages.
 pub(super) fn is_rbac_denial(message: &str) -> bool {
     message.contains("cannot ") && message.contains(" resource ")
 }

@@ -1,50 +1,50 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds the manifests of the helper pod and its ConfigMap.
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-/// Where the helper program lies in its pod.
+/// The path of the helper binary in its pod.
 pub const PROGRAM: &str = "/kubectl-etcd/helper";
-/// The folder of the ConfigMap that it comes from.
+/// Where the ConfigMap with the binary is mounted.
 const MOUNT_PATH: &str = "/kubectl-etcd";
-/// The label of everything that this tool makes in a cluster.
+/// The label on every object that this tool creates.
 pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
-/// The label of the run that made it.
+/// The label that holds the run id.
 pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
 
-/// What a helper pod is to be.
+/// The settings of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelperPodSpec {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name; the ConfigMap has the same without a suffix.
     pub name: String,
-    /// The ConfigMap with the program.
+    /// The name of the ConfigMap that holds the binary.
     pub config_map: String,
-    /// The node it is pinned to.
+    /// The node that the pod is pinned to.
     pub node: String,
-    /// An image; nothing of it is run.
+    /// Any image works, because none of its programs is run.
     pub image: String,
-    /// Whether that image may be pulled: only where the user named it.
+    /// Whether the image may be pulled, which is only the case if the user named it.
     pub may_pull: bool,
-    /// Run id.
+    /// The id of the run that creates the pod.
     pub run: String,
-    /// The program's words.
+    /// The helper's arguments.
     pub words: Vec<String>,
-    /// Folders of the node, at their own paths.
+    /// The node's directories to mount, each at the same path.
     pub folders: Vec<String>,
     /// Directories that the kubelet creates if they are missing.
     pub own_directories: Vec<String>,
     /// Single files of the node, mounted read-only.
     pub files: Vec<String>,
-    /// Whether it sees the node's processes, and can end them.
+    /// Whether the pod can see and kill the node's processes (`hostPID`).
     pub sees_processes: bool,
-    /// After how long the kubelet ends it, in seconds; none for one that holds something.
+    /// When the kubelet stops the pod. A pod that holds a lock has no deadline.
     pub deadline_seconds: Option<u64>,
 }
 
-/// A name that Kubernetes takes, made from any text.
+/// Converts text to the characters that a Kubernetes object name allows.
 pub fn safe_name(text: &str) -> String {
     let plain: String = text
         .to_ascii_lowercase()
@@ -54,9 +54,9 @@ pub fn safe_name(text: &str) -> String {
     plain.trim_matches('-').to_owned()
 }
 
-/// The run as a label's value.
+/// Converts a run id to a label value.
 pub(super) fn run_label(run: &str) -> String {
-    // A label's value has 63 characters at most and begins and ends with one of these.
+    // A label value has at most 63 characters, and starts and ends with a letter or digit.
     let run: String = run
         .chars()
         .map(|c| {
@@ -75,7 +75,7 @@ fn labels(run: &str) -> Value {
     json!({ MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1, RUN_LABEL: run_label(run) })
 }
 
-/// The ConfigMap that carries the program.
+/// Builds the ConfigMap that holds the binary.
 pub fn config_map(namespace: &str, name: &str, run: &str, program: &[u8]) -> Value {
     json!({
         "apiVersion": "v1",
@@ -85,7 +85,6 @@ pub fn config_map(namespace: &str, name: &str, run: &str, program: &[u8]) -> Val
     })
 }
 
-/// The pod.
 pub fn pod(spec: &HelperPodSpec) -> Value {
     let mut volumes = vec![json!({
         "name": "program",
@@ -115,7 +114,7 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
             "labels": labels(&spec.run),
         },
         "spec": {
-            // No scheduler is needed, and no taint keeps it off.
+            // This bypasses the scheduler and tolerates every taint.
             "nodeName": spec.node,
             "tolerations": [{ "operator": "Exists" }],
             "priorityClassName": "system-node-critical",
@@ -132,7 +131,8 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
                 "command": command,
                 "workingDir": "/",
                 "securityContext": {
-                    // The node's folders are root's, and closed by SELinux to anyone else.
+                    // The node's directories belong to root, and SELinux blocks unprivileged
+                    // containers.
                     "privileged": true,
                     "runAsUser": 0,
                     "runAsGroup": 0,
@@ -198,7 +198,7 @@ mod tests {
             ..spec
         };
         assert_eq!(super::pod(&seeing)["spec"]["hostPID"], true);
-        // It is an object that the API's own types take.
+        // The manifest must also be a valid Pod.
         serde_json::from_value::<k8s_openapi::api::core::v1::Pod>(pod).unwrap();
     }
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A short-lived pod on one node in which the helper program runs: the way to a node's files and
-//! network with nothing but the API server. What it is made of is pure; `docs/guides/access.md` says which
-//! rights it needs.
+//! A temporary pod that runs the node helper. It gives access to a node's files and network through the
+//! API server alone. `docs/guides/access.md` lists the permissions that it needs.
 
 mod cleanup_list;
 mod error;

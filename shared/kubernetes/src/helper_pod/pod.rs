@@ -18,17 +18,15 @@ use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
 use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
 use crate::{KubeError, KubeTarget};
 
-/// A kubelet that has the image starts a pod in some seconds; a busy one takes longer.
+/// A kubelet that has the image starts a pod within seconds, unless it is busy.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
-/// A kubelet that runs says within a second or two that it has seen the pod (`status.startTime`),
-/// long before its container starts.
+/// A running kubelet sets `status.startTime` within two seconds, long before the container starts.
 const PICKUP_TIMEOUT: Duration = Duration::from_secs(30);
-/// A folder that is there is mounted long before this.
+/// A directory that exists is mounted well within this time.
 const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The container's name.
 const CONTAINER: &str = "helper";
 
-/// A helper pod that runs.
+/// A running helper pod.
 #[derive(Clone)]
 pub struct HelperPod {
     target: Arc<KubeTarget>,
@@ -38,11 +36,8 @@ pub struct HelperPod {
 }
 
 impl HelperPod {
-    /// Makes it, or takes the one of that name that runs already. It is removed at the end of the
-    /// program unless it is kept.
-    ///
-    /// # Errors
-    /// [`HelperPodError`]; nothing of it is left then.
+    /// Creates the pod, or reuses a running one with that name. It is removed if it fails to start, and
+    /// when the program exits unless [`Self::keep`] is called.
     pub async fn start(
         target: &Arc<KubeTarget>,
         spec: &HelperPodSpec,
@@ -68,13 +63,13 @@ impl HelperPod {
         cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
         let started = helper.create(spec, &wanted, program).await;
         if started.is_err() {
-            // The cause is worth more than a failing clean-up's.
+            // The original error is more useful than an error from the cleanup.
             let _ = helper.remove().await;
         }
         started.map(|()| helper)
     }
 
-    /// Keeps it when the program ends.
+    /// Leaves the pod running when the program exits.
     pub fn keep(&self) {
         cleanup_list::unregister(&self.namespace, &self.name);
     }
@@ -87,10 +82,7 @@ impl HelperPod {
         }
     }
 
-    /// Removes one by name, with its ConfigMap, and waits until its container is gone.
-    ///
-    /// # Errors
-    /// It is still there.
+    /// Removes the named pod and its ConfigMap, and waits until its container has stopped.
     pub async fn remove_named(
         target: &Arc<KubeTarget>,
         namespace: &str,
@@ -100,19 +92,13 @@ impl HelperPod {
         remove(target, namespace, name, node).await
     }
 
-    /// Removes it, and waits until its container is gone.
-    ///
-    /// # Errors
-    /// It is still there.
+    /// Removes this pod and its ConfigMap, and waits until its container has stopped.
     pub async fn remove(&self) -> Result<(), HelperPodError> {
         remove(&self.target, &self.namespace, &self.name, &self.node).await
     }
 
     /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
     /// the API server is briefly unavailable.
-    ///
-    /// # Errors
-    /// The API server or the kubelet refuses, or the helper does not start within the deadline.
     pub async fn machine(
         &self,
         agent: &[&str],
@@ -171,10 +157,7 @@ impl HelperPod {
         )
     }
 
-    /// The first lines that it wrote itself.
-    ///
-    /// # Errors
-    /// The kubelet does not tell them.
+    /// Waits for the helper's first output in the pod's log, and parses it.
     pub async fn first_outcomes(&self) -> Result<Vec<Outcome>, HelperPodError> {
         let began = Instant::now();
         loop {
@@ -225,15 +208,15 @@ impl HelperPod {
         let created = self.post_pod(wanted, &PostParams::default()).await;
         cleanup_list::mark_answered(&self.namespace, &self.name);
         match created {
-            // Of a call whose answer was lost.
+            // A conflict means that an earlier attempt succeeded and its response was lost.
             Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
             Err(error) => return Err(self.refused(error)),
         }
         self.wait_running(&spec.image).await
     }
 
-    /// What rights and admissions say of it, before anything is made; a pod that an admission changes
-    /// so that its image is pulled must never be there.
+    /// Checks permissions and admission before anything is created. A pod that admission would change
+    /// to pull its image must never be created, unless the user named the image.
     async fn dry_run(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
         let params = PostParams {
             dry_run: true,
@@ -253,8 +236,7 @@ impl HelperPod {
         Ok(())
     }
 
-    /// Asks for the pod as it is written: a writer of all that a pod can have would be a large part of
-    /// the program.
+    /// Posts the pod as raw JSON, because a serialiser for `Pod` would make the binary much larger.
     async fn post_pod(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
         let pods = Request::new(Pod::url_path(&(), Some(&self.namespace)));
         with_retries(&self.target, "the helper pod", || async {
@@ -279,7 +261,7 @@ impl HelperPod {
         .await;
         match created {
             Ok(_) => Ok(()),
-            // An earlier life of the run left it, perhaps with another version of the program.
+            // An interrupted attempt left the ConfigMap, possibly with another version of the binary.
             Err(KubeError::Answered { code: 409, .. }) => {
                 let replaced = with_retries(&self.target, "the helper's ConfigMap", || {
                     maps.replace(name, &params, &wanted)
@@ -342,9 +324,9 @@ impl HelperPod {
         })
     }
 
-    /// The kubelet's word on a folder that is not there: it would try again for ever.
+    /// Returns the kubelet's message about a missing host path, which it would retry forever.
     async fn missing_path(&self) -> Option<String> {
-        // Without the right to read events the wait ends by its deadline.
+        // Without permission to read events, the wait ends at its timeout.
         let events = pod_events(&self.target, &self.namespace, &self.name).await;
         let mut failed = events.ok()?.into_iter().filter_map(|event| {
             let (_, why) = event.message.split_once("hostPath type check failed: ")?;
@@ -353,7 +335,7 @@ impl HelperPod {
         failed.next()
     }
 
-    /// A state out of which it does not come by itself.
+    /// Returns an error if the pod is in a state from which it will not start.
     fn permanent_failure(&self, pod: &Pod, image: &str) -> Option<HelperPodError> {
         let status = pod.status.as_ref()?;
         if status.phase.as_deref() == Some("Failed") {
@@ -382,7 +364,7 @@ impl HelperPod {
     }
 }
 
-/// Whether its image is pulled whatever lies on the node: AlwaysPullImages makes it so (k8s
+/// Whether the image is pulled even if the node has it, as AlwaysPullImages requires (kubernetes
 /// plugin/pkg/admission/alwayspullimages/admission.go).
 fn always_pulls(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
@@ -390,8 +372,8 @@ fn always_pulls(pod: &Pod) -> bool {
     policies.any(|policy| policy == "Always")
 }
 
-/// Whether the answer to a rehearsal says nothing of the thing itself: the name is still taken, or a
-/// webhook takes no part in rehearsals (k8s apiserver pkg/admission/plugin/webhook/errors).
+/// Whether a failed dry run says nothing about the real request: the name is still taken, or a webhook
+/// does not support dry runs (kubernetes apiserver pkg/admission/plugin/webhook/errors).
 fn is_inconclusive(error: &KubeError) -> bool {
     matches!(error, KubeError::Answered { code: 409, .. })
         || matches!(error, KubeError::Answered { message, .. }
@@ -402,7 +384,7 @@ fn object<T: serde::de::DeserializeOwned>(
     value: Value,
     target: &KubeTarget,
 ) -> Result<T, KubeError> {
-    // By way of text: that reader is in the program anyway, for the API's answers.
+    // Going through text reuses the deserialiser that the binary already has for API responses.
     serde_json::from_str(&value.to_string()).map_err(|error| KubeError::Other {
         server: target.server.clone(),
         what: "the helper pod".to_owned(),
@@ -426,7 +408,7 @@ fn is_running(pod: &Pod) -> bool {
             })
 }
 
-/// Reason and message of what the container waits for.
+/// Returns the reason and message of a waiting container.
 fn waiting(pod: &Pod) -> Option<(String, String)> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let waiting = statuses.first()?.state.as_ref()?.waiting.as_ref()?;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Removes helper pods and their ConfigMaps.
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,19 +14,18 @@ use super::retry::{POLL_INTERVAL, with_retries};
 use super::{HelperPodError, cleanup_list, manifest};
 use crate::{KubeError, KubeTarget};
 
-/// How long a container may take to end: a kubelet that starts and ends many pods at once works them
-/// off one after the other.
+/// How long a container may take to stop. A busy kubelet handles its pods one after another.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long the API server may take to make a pod that it was asked for.
+/// How long the API server may take to create a pod after the request was sent.
 const CREATION_GRACE: Duration = Duration::from_secs(2);
 
 const WHAT: &str = "the helper pod";
 
-/// How long it is waited for where the kubelet could not be reached before.
+/// The shorter timeout for a pod whose kubelet was already unreachable.
 const UNREACHABLE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Removes pod and ConfigMap of a name; done when its container has ended.
+/// Removes a pod and its ConfigMap, and waits until the container has stopped.
 pub(super) async fn remove(
     target: &Arc<KubeTarget>,
     namespace: &str,
@@ -34,7 +35,6 @@ pub(super) async fn remove(
     remove_within(REMOVAL_TIMEOUT, target, namespace, name, node).await
 }
 
-/// The same, with less patience.
 async fn remove_within(
     timeout: Duration,
     target: &Arc<KubeTarget>,
@@ -55,8 +55,8 @@ async fn remove_within(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    // Last: a kubelet that misses it while the pod is there keeps asking for it. Also where the pod
-    // stays, since nothing would lead to it later.
+    // The ConfigMap goes last, because the kubelet keeps requesting it while the pod exists. It is
+    // deleted even after a timeout, because nothing would find it later.
     let maps: Api<ConfigMap> = Api::namespaced(target.client.clone(), namespace);
     let params = DeleteParams::default();
     let deleted = with_retries(target, "the helper's ConfigMap", || {
@@ -74,7 +74,7 @@ async fn remove_within(
     Ok(())
 }
 
-/// Asks for its end where nobody has yet; the object of a pod that runs nowhere is taken away at once.
+/// Requests the pod's deletion unless that is under way. An inactive pod is deleted immediately.
 async fn delete(
     target: &KubeTarget,
     namespace: &str,
@@ -83,7 +83,7 @@ async fn delete(
 ) -> Result<(), KubeError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
     let params = if may_force_delete(pod) {
-        // Only while it is still the one that was looked at: a kubelet may have taken it up by now.
+        // The preconditions fail if a kubelet has picked up the pod since it was read.
         DeleteParams::default()
             .grace_period(0)
             .preconditions(Preconditions {
@@ -97,22 +97,22 @@ async fn delete(
     };
     let deleted = with_retries(target, WHAT, || pods.delete(name, &params)).await;
     match ignore_missing(deleted) {
-        // It has changed: the next look tells how.
+        // The pod has changed, and the caller reads it again.
         Err(KubeError::Answered { code: 409, .. }) => Ok(()),
         done => done,
     }
 }
 
-/// Whether no container of it runs, or will: its kubelet never took notice of it, or has ended it.
-/// A kubelet keeps the object for up to a minute more, until it has tidied up (1.20:
-/// pkg/kubelet/kubelet_pods.go, `PodResourcesAreReclaimed`); it does that without the object, too.
+/// Whether the kubelet never picked up the pod, or has stopped it. The kubelet would keep the object
+/// for up to a minute while it cleans up, which it also does without the object (1.20:
+/// pkg/kubelet/kubelet_pods.go, `PodResourcesAreReclaimed`).
 fn may_force_delete(pod: &Pod) -> bool {
     awaits_kubelet(pod) || has_ended(pod)
 }
 
-/// Whether its containers have ended; none is ever started again (`restartPolicy: Never`). Of one that
-/// is gone from the runtime already, a kubelet of 1.20 says that it waits, and how it ended last
-/// (`ContainerStatusUnknown`).
+/// Whether all containers have exited. They never restart (`restartPolicy: Never`). Kubelet 1.20
+/// reports a container that the runtime has removed as waiting, with a last state of
+/// `ContainerStatusUnknown`.
 fn has_ended(pod: &Pod) -> bool {
     let statuses = pod
         .status
@@ -129,20 +129,14 @@ fn has_ended(pod: &Pod) -> bool {
     !statuses.is_empty() && statuses.iter().all(ended)
 }
 
-/// Removes what killed runs have left and what has ended since, pods with their ConfigMaps. One that
-/// still runs may be another run's that lives.
-///
-/// # Errors
-/// The API server refuses.
+/// Removes the exited pods and the ConfigMaps that killed runs left behind. A running pod is kept,
+/// because it may belong to an active run.
 pub async fn remove_ended(target: &Arc<KubeTarget>, namespace: &str) -> Result<(), HelperPodError> {
     remove_matching(target, namespace, has_ended).await
 }
 
-/// Removes what earlier lives of a run have left, which is over: nothing of this process, which goes
-/// with it.
-///
-/// # Errors
-/// The API server refuses.
+/// Removes the pods that earlier attempts of a finished run left behind. This process's own pods are
+/// removed when it exits.
 pub async fn remove_for_run(
     target: &Arc<KubeTarget>,
     namespace: &str,
@@ -196,21 +190,21 @@ pub(super) async fn get(
     found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, ""))
 }
 
-/// Whether the kubelet has not taken notice of it yet.
+/// Whether the kubelet has not picked up the pod yet.
 pub(super) fn awaits_kubelet(pod: &Pod) -> bool {
     let status = pod.status.as_ref();
     status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())
 }
 
-/// Removes every helper pod that this program made and that still is there, and their ConfigMaps.
-/// To be called once at the end. Returns what could not be removed: object and reason.
+/// Removes this process's remaining helper pods and their ConfigMaps. Call it once before exiting.
+/// Returns each pod that could not be removed, with the reason.
 pub async fn remove_all() -> Vec<(String, HelperPodError)> {
     let entries = cleanup_list::take();
     if entries.iter().any(|entry| !entry.answered) {
-        // Stopped while it was asked for: not there yet is not the same as never made.
+        // A creation request was interrupted, so its pod may still appear.
         tokio::time::sleep(CREATION_GRACE).await;
     }
-    // All at once: none runs on while another's kubelet takes its time.
+    // Remove them concurrently, so that one slow kubelet does not keep the other pods running.
     let ends = entries.iter().map(async |entry| {
         let timeout = if entry.is_kubelet_unreachable {
             UNREACHABLE_REMOVAL_TIMEOUT

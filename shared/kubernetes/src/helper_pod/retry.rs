@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 use super::error::is_rbac_denial;
 use crate::{KubeError, KubeTarget};
 
-/// Between two looks.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long an API server that does not answer is tried again: where etcd is stopped on one node,
-/// a load balancer sends some calls to the API server there for a moment.
+/// How long to retry transient errors. After etcd stops on a node, a load balancer briefly keeps
+/// sending requests to the API server there.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a denial is retried after the user's roles have worked. The API server next to a repaired
 /// member reports itself ready before it knows the roles that were granted during its outage, because
@@ -26,7 +25,7 @@ pub(super) fn may_retry(target: &KubeTarget, error: &KubeError, began: Instant) 
     error.is_transient() && began.elapsed() < RETRY_TIMEOUT
 }
 
-/// Calls again while the API server is out of reach for a moment.
+/// Repeats a request while the API server is briefly unavailable.
 pub async fn with_retries<T, F>(
     target: &KubeTarget,
     what: &str,

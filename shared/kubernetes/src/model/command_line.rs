@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reconstructs etcd's command line and environment from a pod's specification.
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-/// The environment of a container as far as the API tells it: plain values, and the fields of the
-/// pod that a downward reference names.
+/// Returns the container's variables that have a literal value or refer to a field of the pod.
 pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, String> {
     let mut known = BTreeMap::new();
     for variable in container.env.iter().flatten() {
@@ -36,8 +37,8 @@ fn field_of(pod: &Pod, path: &str) -> Option<String> {
     }
 }
 
-/// etcd's words: those of the container, or those behind `etcd` in a script that starts it, whose
-/// own assignments of `ETCD_…` then join the environment.
+/// Returns etcd's command line. If the container runs a script, it extracts the `etcd` command and adds
+/// the script's `ETCD_…` assignments to `environment`.
 pub(super) fn etcd_arguments(
     container: &Container,
     environment: &mut BTreeMap<String, String>,
@@ -53,7 +54,7 @@ pub(super) fn etcd_arguments(
             .map(|word| expand_variables(word, environment))
             .collect();
     };
-    // Line continuations and one word after another, as far as that can be read.
+    // This only approximates shell syntax.
     let script = script.replace("\\\n", " ");
     let words: Vec<&str> = script
         .split_whitespace()
@@ -68,7 +69,7 @@ pub(super) fn etcd_arguments(
             environment.insert(name.to_owned(), value);
         }
     }
-    // Scripts name `etcd` in paths and comments too: its start is the last with flags or nothing.
+    // `etcd` also occurs in paths and comments. Take the last one followed by a flag or by nothing.
     let start = (0..words.len()).rev().find(|&at| {
         !words[at].contains('=')
             && words[at].rsplit('/').next() == Some("etcd")
@@ -81,7 +82,7 @@ pub(super) fn etcd_arguments(
         .collect()
 }
 
-/// `$(NAME)` as Kubernetes replaces it, `${NAME}` as a shell does; what is not known stays.
+/// Expands Kubernetes' `$(NAME)` and the shell's `${NAME}`. Unknown variables are left unchanged.
 fn expand_variables(text: &str, known: &BTreeMap<String, String>) -> String {
     let mut result = String::new();
     let mut rest = text;

@@ -5,39 +5,35 @@ use etcd_api::Endpoint;
 
 use super::EtcdPod;
 
-/// etcd as one source found it.
+/// An etcd cluster as the Kubernetes API shows it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdDeployment {
-    /// What it is, for a sentence: "kubeadm static pods".
+    /// A description for messages, such as "kubeadm static pods".
     pub what: String,
     pub distribution: Option<Distribution>,
-    /// How it runs.
     pub placement: Placement,
-    /// Its pods.
     pub pods: Vec<EtcdPod>,
-    /// Client endpoints to ask first.
+    /// The client endpoints to probe first.
     pub endpoints: Vec<Endpoint>,
-    /// Things that deserve a word.
     pub notes: Vec<String>,
 }
 
-/// How etcd runs, as far as it decides the ways in and what can be done.
+/// Where etcd runs, which decides how it can be reached and repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
     /// Static pods of the control-plane nodes.
     StaticPods,
-    /// Pods that a controller made (a StatefulSet, an operator).
+    /// Pods that a StatefulSet or an operator manages.
     Pods,
-    /// Services or containers of nodes, which the API does not show.
+    /// Services or containers on the nodes, which the API does not show.
     Nodes,
-    /// Machines that are no nodes of this cluster.
+    /// Machines outside this Kubernetes cluster.
     External,
-    /// Nowhere that this API server shows.
+    /// The API shows no etcd.
     Nowhere,
 }
 
 impl EtcdDeployment {
-    /// One without pods.
     pub(crate) fn without_pods(what: impl Into<String>, placement: Placement) -> Self {
         Self {
             what: what.into(),
@@ -49,7 +45,7 @@ impl EtcdDeployment {
         }
     }
 
-    /// One of these pods, each told by its own flags or, without them, by its address.
+    /// Takes the endpoints from each pod's flags, or else from its address and `port`.
     pub(crate) fn from_pods(
         what: impl Into<String>,
         placement: Placement,
@@ -75,7 +71,6 @@ impl EtcdDeployment {
         }
     }
 
-    /// The same with a word.
     pub(crate) fn with_note(mut self, note: impl Into<String>) -> Self {
         self.notes.push(note.into());
         self

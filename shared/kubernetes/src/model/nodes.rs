@@ -3,7 +3,6 @@
 use diagnosis::model::{NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
-/// The facts of one Node object.
 pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     let status = node.status.as_ref();
     let conditions = status
@@ -17,7 +16,7 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
             "False" => Some(false),
             _ => None,
         });
-    // Others add conditions of their own, and some are True where all is well: RKE2's EtcdIsVoter.
+    // Other conditions can be True on a healthy node, such as RKE2's EtcdIsVoter.
     let pressures = conditions
         .iter()
         .filter(|c| c.type_.ends_with("Pressure") && c.status == "True");
@@ -61,7 +60,7 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     }
 }
 
-/// The addresses of a node, InternalIP first.
+/// Returns the addresses of a node, InternalIP first.
 pub(crate) fn host_addresses(node: &Node) -> Vec<String> {
     let list = node
         .status

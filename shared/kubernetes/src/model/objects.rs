@@ -3,25 +3,24 @@
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde::Deserialize;
 
-/// What the API server told, in its own shapes: the input of every source.
+/// The API objects in which the discovery looks for etcd.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct ApiObjects {
     /// The API server's version, such as "v1.28.4+k3s1".
     #[serde(default)]
     pub version: String,
-    /// All nodes.
     #[serde(default)]
     pub nodes: Vec<Node>,
     /// The pods that may run etcd or an API server.
     #[serde(default)]
     pub pods: Vec<Pod>,
-    /// Whether they are those of the one namespace that the user named.
+    /// Whether the pods come from a namespace that the user named.
     #[serde(default)]
     pub of_one_namespace: bool,
 }
 
 impl ApiObjects {
-    /// The pods of a namespace that bear a label.
+    /// Returns the pods in a namespace that have a label.
     pub fn labelled<'a>(
         &'a self,
         namespace: &'a str,
@@ -33,8 +32,8 @@ impl ApiObjects {
         })
     }
 
-    /// The API servers that are pods (kubeadm and RKE2 label them `component`, kops and Talos
-    /// `k8s-app`).
+    /// Returns the API server pods. kubeadm and RKE2 use the label `component`, kops and Talos
+    /// `k8s-app`.
     pub fn api_servers(&self) -> impl Iterator<Item = &Pod> {
         self.pods.iter().filter(|pod| {
             has_label(pod, "component", "kube-apiserver")
@@ -42,14 +41,13 @@ impl ApiObjects {
         })
     }
 
-    /// The node of that name.
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes
             .iter()
             .find(|node| node.metadata.name.as_deref() == Some(name))
     }
 
-    /// Whether any kubelet's version holds this, such as "+k3s".
+    /// Whether the version of the API server or of any kubelet contains `part`, such as "+k3s".
     pub(crate) fn any_version_contains(&self, part: &str) -> bool {
         self.nodes
             .iter()
@@ -58,25 +56,21 @@ impl ApiObjects {
     }
 }
 
-/// Whether a pod bears a label.
 pub(crate) fn has_label(pod: &Pod, label: &str, value: &str) -> bool {
     let labels = pod.metadata.labels.as_ref();
     labels.is_some_and(|labels| labels.get(label).is_some_and(|found| found == value))
 }
 
-/// Whether a node bears a label, whatever its value.
 pub(crate) fn node_label<'a>(node: &'a Node, label: &str) -> Option<&'a str> {
     let labels = node.metadata.labels.as_ref()?;
     labels.get(label).map(String::as_str)
 }
 
-/// The version that a node's kubelet says it is.
 pub(crate) fn kubelet_version(node: &Node) -> &str {
     let info = node.status.as_ref().and_then(|s| s.node_info.as_ref());
     info.map_or("", |info| info.kubelet_version.as_str())
 }
 
-/// The operating system that a node says it runs.
 pub(crate) fn os_image(node: &Node) -> &str {
     let info = node.status.as_ref().and_then(|s| s.node_info.as_ref());
     info.map_or("", |info| info.os_image.as_str())

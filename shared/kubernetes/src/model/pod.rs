@@ -19,26 +19,21 @@ const MIRROR: &str = "kubernetes.io/config.mirror";
 /// The annotation in which kubeadm keeps the member's client URLs.
 const ADVERTISED: &str = "kubeadm.kubernetes.io/etcd.advertise-client-urls";
 
-/// An etcd pod: a static pod's mirror, an operator's, a StatefulSet's.
+/// A pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdPod {
-    /// The pod as a process.
     pub process: ProcessObservation,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// The container that runs etcd.
     pub container: String,
-    /// The node it runs on.
     pub node: Option<String>,
     /// The node's address.
     pub host_address: Option<String>,
-    /// The pod's own address.
     pub pod_address: Option<String>,
-    /// The environment of the container, as far as the API tells it.
+    /// The container's environment variables whose values the API shows.
     pub environment: BTreeMap<String, String>,
-    /// Client URLs by kubeadm's annotation.
+    /// The client URLs in kubeadm's annotation.
     pub advertised: Vec<String>,
 }
 
@@ -59,7 +54,7 @@ impl EtcdPod {
         )
     }
 
-    /// Client endpoints: those of its flags, else of kubeadm's annotation, else its address.
+    /// Returns the client endpoints from the flags, kubeadm's annotation or else the pod's address.
     pub fn endpoints(&self, port: u16) -> Vec<Endpoint> {
         let of_flags = endpoints_of(&self.process.config);
         if !of_flags.is_empty() {
@@ -84,7 +79,7 @@ impl EtcdPod {
             .collect()
     }
 
-    /// The hosts under which the member is asked: those that it advertises, and its addresses.
+    /// Returns the hosts that the member advertises, and the addresses of its pod and node.
     pub fn own_hosts(&self) -> Vec<String> {
         let config = &self.process.config;
         let flags = ["advertise-client-urls", "listen-client-urls"];
@@ -105,13 +100,13 @@ impl EtcdPod {
         hosts
     }
 
-    /// Whether the container runs now, so that something can be executed in it.
+    /// Whether the container is running, so that an exec can succeed.
     pub fn is_running(&self) -> bool {
         self.process.state == ProcessState::Running
     }
 }
 
-/// Reads one pod; `None` where no container of it runs etcd.
+/// Interprets a pod. Returns `None` if none of its containers runs etcd.
 pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let container = spec
@@ -122,7 +117,7 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     etcd_in(pod, container)
 }
 
-/// Reads a pod whose etcd is known to run in this container of it.
+/// Interprets a pod whose etcd container is known.
 pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container);
@@ -211,7 +206,7 @@ fn runs_etcd(container: &Container) -> bool {
     first.is_some_and(|word| word.rsplit('/').next() == Some("etcd"))
 }
 
-/// How its last run ended: now, or before the present one.
+/// Returns how the container's current run ended, or else its previous run.
 fn last_termination(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let ended_now = status.state.as_ref().and_then(|s| s.terminated.as_ref());
     ended_now.or_else(|| status.last_state.as_ref()?.terminated.as_ref())
@@ -221,7 +216,7 @@ fn state_of(pod: &Pod, own: Option<&ContainerStatus>) -> (ProcessState, String) 
     let status = pod.status.as_ref();
     let phase = status.and_then(|s| s.phase.clone()).unwrap_or_default();
     if phase == "Failed" {
-        // The kubelet has rejected or evicted it: whatever the container's status was.
+        // The kubelet rejected or evicted the pod, so the container's status is irrelevant.
         let reason = status.and_then(|s| s.reason.clone());
         return (ProcessState::Exited, reason.unwrap_or(phase));
     }
@@ -244,7 +239,7 @@ fn state_of(pod: &Pod, own: Option<&ContainerStatus>) -> (ProcessState, String) 
     match &state.terminated {
         Some(ended) => {
             let reason = ended.reason.clone();
-            // A container that is always started again has only just ended.
+            // With this policy, the container is about to be restarted.
             let again =
                 pod.spec.as_ref().and_then(|s| s.restart_policy.as_deref()) == Some("Always");
             let kind = if again {

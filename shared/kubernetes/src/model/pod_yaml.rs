@@ -2,10 +2,10 @@
 
 use k8s_openapi::api::core::v1::Pod;
 
-/// A pod from a manifest's text, the way Kubernetes reads one: YAML to JSON, JSON to a pod.
+/// Parses a pod manifest as Kubernetes does, by converting the YAML to JSON first.
 ///
-/// Straight from YAML every type of a pod would be compiled a second time, for a second reader:
-/// megabytes. This is the reader that the API's answers go through, too.
+/// This reuses the deserialiser for API responses. A second one for YAML would add megabytes to the
+/// binary.
 pub fn pod_from_yaml(text: &str) -> Option<Pod> {
     let value: serde_json::Value = base::yaml::parse(text).ok()?;
     serde_json::from_str(&value.to_string()).ok()

@@ -8,10 +8,7 @@ use kube::api::ListParams;
 
 use crate::{KubeError, KubeTarget};
 
-/// The events about a pod, the newest last. The API server forgets them after an hour.
-///
-/// # Errors
-/// The API server refuses.
+/// Lists a pod's events, oldest first. The API server keeps them for an hour.
 pub async fn pod_events(
     target: &KubeTarget,
     namespace: &str,

@@ -14,36 +14,30 @@ use tokio::time::timeout;
 
 use crate::{KubeError, KubeTarget};
 
-/// How much of each stream waits in memory.
+/// The buffer size of each stream.
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// What a program in a pod left behind.
+/// The result of a command in a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecOutput {
-    /// What it wrote to stdout.
     pub stdout: Vec<u8>,
-    /// What it wrote to stderr.
     pub stderr: String,
-    /// Its exit code; nothing where the runtime could not start it.
+    /// The exit code, or `None` if the runtime could not start the command.
     pub code: Option<i32>,
-    /// What the API server said of its end.
+    /// The API server's status message.
     pub message: String,
 }
 
 impl ExecOutput {
-    /// Whether it ended with 0.
     pub fn success(&self) -> bool {
         self.code == Some(0)
     }
 }
 
-/// A program that runs in a container of a pod.
+/// Identifies a container in a pod.
 pub struct ContainerRef<'a> {
-    /// Namespace.
     pub namespace: &'a str,
-    /// Pod.
     pub pod: &'a str,
-    /// Container.
     pub container: &'a str,
 }
 
@@ -110,10 +104,7 @@ async fn start(
         .map_err(|error| KubeError::from_request(&target.server, &container.what(), &error))
 }
 
-/// Starts the node helper with the command line `words`, which must make it an agent.
-///
-/// # Errors
-/// The API server or the kubelet refuses, or the helper does not start within the deadline.
+/// Starts the node helper with `command`, which must run it as an agent, and connects to it.
 pub async fn exec_agent(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
@@ -150,10 +141,7 @@ pub async fn exec_agent(
     container.within(target, deadline, connect).await
 }
 
-/// Runs a program to its end, without input.
-///
-/// # Errors
-/// The API server or the kubelet refuses, or the program does not end within the deadline.
+/// Runs a command without input, and waits for it to exit.
 pub async fn exec(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
@@ -190,15 +178,15 @@ pub async fn exec(
     container.within(target, deadline, run).await
 }
 
-/// Whether the API server did not reach the kubelet, so that nothing was run. From 1.30 on it takes the
-/// connection first and says so in its stream (kubernetes apimachinery/pkg/util/httpstream/wsstream).
+/// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, it accepts the
+/// connection first and reports this in the stream (kubernetes
+/// apimachinery/pkg/util/httpstream/wsstream).
 fn is_kubelet_unreachable(message: &str) -> bool {
     message.contains("error sending request")
         && (message.contains("dial tcp") || message.contains("No agent available"))
 }
 
-/// The exit code and the words of the status that ends an exec
-/// (k8s.io/apimachinery Status with the cause `ExitCode`).
+/// Extracts the exit code and the message from the final status of an exec.
 fn outcome(status: Option<&Status>) -> (Option<i32>, String) {
     let Some(status) = status else {
         return (None, "it ended without a status".to_owned());
@@ -228,7 +216,7 @@ mod tests {
             "Internal error occurred: error sending request: Post \"https://10.0.0.2:10250/exec/x\": dial \
              tcp 10.0.0.2:10250: connect: connection refused"
         ));
-        // That one may have run.
+        // This command may have run.
         assert!(!is_kubelet_unreachable(
             "Internal error occurred: error sending request: EOF"
         ));

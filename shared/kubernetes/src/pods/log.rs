@@ -10,10 +10,7 @@ use tokio::time::timeout;
 use super::exec::ContainerRef;
 use crate::{KubeError, KubeTarget};
 
-/// The last lines of a container's log; with `previous` those of its life before.
-///
-/// # Errors
-/// The API server or the kubelet refuses, or does not answer within the deadline.
+/// Reads the last lines of a container's log, or with `previous` those of its previous run.
 pub async fn log_tail(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
@@ -41,11 +38,8 @@ pub async fn log_tail(
     }
 }
 
-/// The same, with the end of the life before in front where there was one: a crash loop's present
-/// life may have said nothing yet.
-///
-/// # Errors
-/// Neither can be read.
+/// Reads the last lines of the previous run followed by those of the current one, which in a crash loop
+/// may be empty. It fails only if neither can be read.
 pub async fn log_with_previous(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
@@ -57,7 +51,7 @@ pub async fn log_with_previous(
         log_tail(target, container, lines, false, deadline)
     );
     match (before, now) {
-        // Between two lives both are the same one.
+        // Between two runs, both requests return the same log.
         (Ok(before), Ok(now)) if before == now => Ok(now),
         (Ok(mut before), Ok(now)) => {
             before.extend(now);

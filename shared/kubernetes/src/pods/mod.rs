@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What can be done with a pod through the API server: run a program in it, reach a port of it,
-//! read its log and its events.
+//! Exec, port-forward, logs and events for a pod.
 
 mod events;
 mod exec;

@@ -12,11 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
 use crate::{KubeError, KubeTarget};
 
-/// Opens a stream to a port of a pod: a session of its own, so that nothing but this stream dies
-/// with it.
-///
-/// # Errors
-/// The API server or the kubelet refuses. That nothing listens shows at the first read.
+/// Opens a stream to a pod's port. Each stream has its own session, so that a failure affects no other.
+/// If nothing listens on the port, the first read fails.
 pub async fn port_forward(
     target: &KubeTarget,
     namespace: &str,
@@ -45,7 +42,7 @@ pub async fn port_forward(
     }
 }
 
-/// One forwarded stream; what the other side says of its failure becomes its read error.
+/// A forwarded stream that returns the session's error from its next read.
 struct Forwarded {
     stream: DuplexStream,
     error: Option<Pin<Box<dyn Future<Output = Option<String>> + Send>>>,
@@ -68,7 +65,7 @@ impl Forwarded {
     }
 }
 
-/// socat's words (dockershim) and those of containerd and CRI-O.
+/// Classifies an error message from socat (dockershim), containerd or CRI-O.
 fn as_io_error(text: &str) -> io::Error {
     if text.to_ascii_lowercase().contains("connection refused") {
         return io::Error::new(io::ErrorKind::ConnectionRefused, text.trim().to_owned());

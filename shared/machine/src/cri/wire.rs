@@ -12,26 +12,21 @@ pub(crate) const EXITED: i32 = 2;
 /// PodSandboxState.SANDBOX_READY.
 pub(crate) const SANDBOX_READY: i32 = 0;
 
-/// ListContainersRequest.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ListContainersRequest {
-    /// Which ones.
     #[prost(message, optional, tag = "1")]
     pub filter: Option<ContainerFilter>,
 }
 
-/// ContainerFilter; all that is given must fit.
+/// A container must match every field that is set.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ContainerFilter {
-    /// In this state.
     #[prost(message, optional, tag = "2")]
     pub state: Option<ContainerStateValue>,
-    /// With these labels.
     #[prost(btree_map = "string, string", tag = "4")]
     pub label_selector: BTreeMap<String, String>,
 }
 
-/// ContainerStateValue.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct ContainerStateValue {
     /// A ContainerState.
@@ -39,18 +34,14 @@ pub struct ContainerStateValue {
     pub state: i32,
 }
 
-/// ListContainersResponse.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ListContainersResponse {
-    /// Those that fit.
     #[prost(message, repeated, tag = "1")]
     pub containers: Vec<Container>,
 }
 
-/// Container.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Container {
-    /// Its id.
     #[prost(string, tag = "1")]
     pub id: String,
     #[prost(string, tag = "2")]
@@ -59,7 +50,6 @@ pub struct Container {
     pub created_at: i64,
 }
 
-/// StopContainerRequest.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct StopContainerRequest {
     #[prost(string, tag = "1")]

@@ -14,7 +14,7 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// The arguments that select it on ssh's command line.
+    /// Returns the arguments that select this destination on ssh's command line.
     pub fn arguments(&self) -> Vec<String> {
         let port = self.port.map(|port| ["-p".to_owned(), port.to_string()]);
         let target = format!("{}{}", self.user_prefix(), self.host);

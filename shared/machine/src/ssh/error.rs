@@ -153,7 +153,7 @@ impl LoginError {
     }
 }
 
-/// The last line that is not empty, made safe for a terminal.
+/// Returns the last line that is not empty, escaped for a terminal.
 pub(super) fn last_line(text: &str) -> String {
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty());
     let line = line.unwrap_or("the connection was closed");

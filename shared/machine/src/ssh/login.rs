@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Connects with ssh, becomes root, and uploads and starts the node helper.
+
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;

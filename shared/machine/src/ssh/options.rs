@@ -32,7 +32,7 @@ impl SshOptions {
         }
     }
 
-    /// The options with which another attempt could succeed. Each change is made at most once.
+    /// Returns the options with which a retry could succeed. Each change is made at most once.
     pub fn after(mut self, error: &LoginError, may_prompt: bool) -> Option<Self> {
         match error {
             LoginError::RemoteCommand if !self.clears_remote_command => {
@@ -51,7 +51,7 @@ impl SshOptions {
         Some(self)
     }
 
-    /// The ssh command, up to and including the destination.
+    /// Builds the ssh command, up to and including the destination.
     pub fn command(&self, destination: &Destination) -> Command {
         let mut command = Command::new("ssh");
         command

@@ -26,7 +26,7 @@ pub struct EtcdService {
 }
 
 impl EtcdService {
-    /// The units that have etcd in their name or in their command.
+    /// Lists the units that have etcd in their name or in their command.
     pub async fn candidates(machine: &dyn Machine) -> Vec<Unit> {
         // A pattern matches only the units that systemd has loaded, which a stopped one may not be.
         let search = [

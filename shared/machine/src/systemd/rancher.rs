@@ -163,18 +163,18 @@ impl RancherServer {
             .push((key.to_owned(), value.to_owned(), source));
     }
 
-    /// `rke2` or `k3s`.
+    /// Returns `rke2` or `k3s`.
     pub fn program(&self) -> String {
         self.distribution.name().to_lowercase()
     }
 
-    /// Every value that is given for a setting, overridden or not.
+    /// Returns every value of a setting, including overridden ones.
     pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &Source)> {
         let matching = self.settings.iter().filter(move |(name, ..)| name == key);
         matching.map(|(_, value, source)| (value.as_str(), source))
     }
 
-    /// The last value that a configuration file gives.
+    /// Returns the last value that a configuration file gives.
     pub(super) fn in_files(&self, key: &str) -> Option<&str> {
         let mut settings = self.settings.iter();
         let last =
@@ -182,19 +182,19 @@ impl RancherServer {
         last.map(|(_, value, _)| value.as_str())
     }
 
-    /// The value in effect, which can be empty, and its source.
+    /// Returns the value in effect, which can be empty, and its source.
     pub fn setting(&self, key: &'static str) -> Option<(&str, &Source)> {
         self.occurrences(key).max_by_key(|(_, source)| *source)
     }
 
-    /// The value in effect, unless it is empty.
+    /// Returns the value in effect, unless it is empty.
     pub fn get(&self, key: &'static str) -> Option<&str> {
         self.setting(key)
             .map(|(value, _)| value)
             .filter(|value| !value.is_empty())
     }
 
-    /// A path below `data-dir`.
+    /// Returns a path below `data-dir`.
     pub fn path(&self, relative: &str) -> String {
         match self.get("data-dir") {
             Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),

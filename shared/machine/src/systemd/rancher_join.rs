@@ -42,7 +42,7 @@ pub struct Mismatch {
 }
 
 impl RancherServer {
-    /// The settings because of which this server could not join through `peer`.
+    /// Returns the settings that would prevent this server from joining through `peer`.
     pub fn mismatches(&self, peer: &Self) -> Vec<Mismatch> {
         let pairs = self
             .critical_settings()
@@ -109,7 +109,7 @@ impl RancherServer {
     }
 }
 
-/// The spellings of Go's flags and of YAML 1.1.
+/// Accepts the spellings of Go's flags and of YAML 1.1.
 fn is_true(value: &str) -> bool {
     matches!(
         value.to_lowercase().as_str(),
@@ -117,7 +117,7 @@ fn is_true(value: &str) -> bool {
     )
 }
 
-/// One spelling for an address or a range. With `index`, that address of the range.
+/// Returns the canonical form of an address or range. With `index`, returns that address of the range.
 fn normalize(text: &str, index: Option<u32>) -> String {
     let parsed = || {
         let Some((address, prefix)) = text.split_once('/') else {

@@ -4,7 +4,7 @@
 
 use super::{RancherServer, Source};
 
-/// The words to run as root, and what was left out of them.
+/// The command line to run as root, and what was left out of it.
 pub struct ResetCommand {
     pub words: Vec<String>,
     /// The flags and variables that can hold a credential. The join tokens are not listed, because
@@ -43,7 +43,7 @@ impl RancherServer {
     }
 }
 
-/// `agent-token` for both `--agent-token` and `K3S_AGENT_TOKEN`.
+/// Returns `agent-token` for both `--agent-token` and `K3S_AGENT_TOKEN`.
 fn setting_name(name: &str) -> String {
     let name = name.trim_start_matches('-');
     let name = name.trim_start_matches("K3S_").trim_start_matches("RKE2_");

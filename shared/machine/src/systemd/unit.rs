@@ -41,9 +41,9 @@ impl UnitError {
 pub struct Unit(pub(super) String);
 
 impl Unit {
-    /// The existing units that match these names or patterns. Empty on a machine without systemd.
+    /// Lists the existing units that match these names or patterns. Without systemd, the list is empty.
     pub async fn list(machine: &dyn Machine, patterns: &[&str]) -> io::Result<Vec<Self>> {
-        // sd_booted(3).
+        // This is how sd_booted(3) detects systemd.
         if !machine.exists("/run/systemd/system").await {
             return machine.check_connection().map(|()| Vec::new());
         }
@@ -74,12 +74,12 @@ impl Unit {
         values.filter(|value| !value.is_empty())
     }
 
-    /// A property, or the empty string.
+    /// Returns a property, or the empty string.
     pub fn get(&self, property: &'static str) -> &str {
         self.values(property).next().unwrap_or_default()
     }
 
-    /// Its full name, such as `etcd.service`.
+    /// Returns the full name, such as `etcd.service`.
     pub fn name(&self) -> &str {
         self.get("Id")
     }
@@ -119,7 +119,7 @@ impl Unit {
         matches!(self.get("ActiveState"), "inactive" | "failed")
     }
 
-    /// Its state, without etcd's configuration and log.
+    /// Converts the unit's state to an observation, without etcd's configuration and log.
     pub fn process(&self, seen_on: &str) -> ProcessObservation {
         let (active, detail) = (self.get("ActiveState"), self.get("SubState"));
         let state = match detail.contains("auto-restart") {

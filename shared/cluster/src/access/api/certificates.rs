@@ -1,33 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads etcd's client certificates from a pod that has a shell.
+
 use std::time::Duration;
 
 use kubernetes::pods::exec;
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
 
-/// Prints files with nothing but what every shell has built in: the images have no `cat`.
+/// Prints files using only shell builtins, because the images have no `cat`.
 const SCRIPT: &str = "for f; do while IFS= read -r l || [ -n \"$l\" ]; do printf '%s\\n' \"$l\"; \
                       done <\"$f\"; printf '%s\\n' end-of-file; done";
 const END: &str = "end-of-file\n";
 
-/// Why the certificates did not come out of a pod.
+/// Why the certificates could not be read from a pod.
 #[derive(Debug)]
 pub enum ReadError {
     /// There is no shell in the image, so nothing can be read.
     NoShell,
     /// The exec failed for another reason, for example because the container has exited.
     NotRun(String),
-    /// A shell, but no complete set of files.
+    /// The pod has a shell, but no complete set of files.
     NoFiles,
     /// The API server or the kubelet refused.
     Refused(KubeError),
 }
 
-/// Reads client certificates into memory through a shell of the pod's own image.
-///
-/// # Errors
-/// [`Unread`].
+/// Reads client certificates into memory with the shell of the pod's image.
 pub async fn read(
     target: &KubeTarget,
     pod: &EtcdPod,
@@ -59,7 +58,7 @@ pub async fn read(
     })
 }
 
-/// The three files of the script's output; nothing where one is missing or is no PEM.
+/// Splits the script's output into the three files. Returns `None` if one is missing or is not PEM.
 fn parse_output(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
     let text = std::str::from_utf8(stdout).ok()?;
     let parts: Vec<&str> = text.split(END).collect();

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Starts the helper pod for `--via api-helper`.
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,23 +17,23 @@ use tokio::time::timeout;
 use crate::access::Settings;
 use crate::access::source::machine::manifest_folder;
 
-/// A helper that nobody removes ends itself after this long.
+/// The kubelet stops the helper pod after this time, in case it is never removed.
 const POD_DEADLINE_SECONDS: u64 = 900;
 /// The time for starting the helper, and for reading a few small files with it.
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The kubelet's `staticPodPath` as kubeadm sets it.
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
-/// Where the helper is made.
+/// The namespace of the helper pod.
 const NAMESPACE: &str = "kube-system";
 
-/// Where k3s keeps a client's certificate for its embedded etcd: CA, certificate, key.
+/// The CA, client certificate and key for the embedded etcd of k3s.
 const K3S_CLIENT_FILES: [&str; 3] = [
     "/var/lib/rancher/k3s/server/tls/etcd/server-ca.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.key",
 ];
 
-/// Client certificate files on a node that carries etcd, best first.
+/// Returns the candidate client certificate files on an etcd node, best first.
 fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
     let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
     if etcd.distribution == Some(Distribution::K3s) {
@@ -40,7 +42,7 @@ fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[Strin
     files
 }
 
-/// The folders of those files; one inside another is mounted with it.
+/// Returns the directories of these files, except those inside another of the directories.
 fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
     let mut folders: Vec<String> = files
         .iter()
@@ -59,23 +61,18 @@ fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
     folders
 }
 
-/// A helper on a node.
+/// A running helper pod, and what it read on its node.
 pub struct NodeHelper {
-    /// The pod.
     pub pod: HelperPod,
-    /// Its node.
     pub node: String,
-    /// The certificates that were given, else those of the node.
+    /// The certificates that the user gave, or else those of the node.
     pub tls: TlsMaterial,
-    /// The kubelet's manifests there, where etcd is among them.
+    /// The node's static pod manifests, if etcd is a kubeadm static pod.
     pub manifests: Option<ManifestFolder>,
 }
 
-/// Makes a helper pod on a node that carries etcd, from which every member is asked; certificates
-/// that were not given are read there, and the manifests.
-///
-/// # Errors
-/// There is no such node, or the helper is refused.
+/// Starts a helper pod on an etcd node, from which every member can be reached. Reads the node's
+/// manifests, and its certificates if the user gave none.
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
@@ -106,7 +103,7 @@ pub async fn open(
         Some(_) => Vec::new(),
     };
     let has_manifests = found.observation.etcd.as_ref().is_some_and(|place| {
-        // kubeadm's folder; others keep theirs elsewhere.
+        // Other distributions keep their manifests elsewhere.
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
     });
     if has_manifests {
@@ -131,7 +128,7 @@ pub async fn open(
         deadline_seconds: Some(POD_DEADLINE_SECONDS),
     };
     let helper = match HelperPod::start(target, &spec, &program).await {
-        // Where the pod's own paths are not the node's: connections can be made all the same.
+        // The etcd pod's paths may not exist on the node. The helper can still open connections.
         Err(HelperPodError::MissingPath { .. }) => {
             spec.folders.clear();
             HelperPod::start(target, &spec, &program).await?
@@ -171,7 +168,7 @@ pub async fn open(
     })
 }
 
-/// One id for this process: each round of a watch finds the helper of the first.
+/// Returns one id for the whole process, so that every round of `--watch` reuses the helper pod.
 fn run_id() -> String {
     static RUN: OnceLock<String> = OnceLock::new();
     RUN.get_or_init(|| {
@@ -181,7 +178,7 @@ fn run_id() -> String {
     .clone()
 }
 
-/// The node to work from: ready, and best one whose etcd pod runs.
+/// Chooses a ready node, preferring one whose etcd pod is running.
 fn choose_node<'a>(
     nodes: &'a [NodeObservation],
     etcd: &EtcdDeployment,
@@ -203,7 +200,7 @@ fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec
         .map_err(ShownError::failed)
 }
 
-/// The first set of CA, certificate and key that can be read completely.
+/// Reads the first complete set of CA, certificate and key.
 async fn read_certificates(
     machine: &dyn Machine,
     files: &[[String; 3]],

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd through nothing but the Kubernetes API: port-forward, exec, and the choice among them.
+//! Reaches etcd with only the Kubernetes API: directly, by port-forward, by exec or from a helper pod.
 
 mod certificates;
 pub mod etcdctl;

@@ -19,24 +19,21 @@ use super::{helper, reach};
 use crate::access::Settings;
 use crate::access::nodes::client_certificate;
 
-/// How the members are reached where only the Kubernetes API told of them.
+/// How to reach the members that were found through the Kubernetes API.
 pub struct ApiAccess {
-    /// The way.
     pub via: Via,
-    /// Certificates.
     pub tls: TlsMaterial,
-    /// Streams other than plain TCP.
+    /// The tunnel to use instead of direct TCP connections.
     pub streams: Option<Arc<dyn StreamFactory>>,
-    /// etcdctl in the pods instead of connections.
+    /// Set if the members are queried with the etcdctl in their pods.
     pub etcdctl: Option<PodEtcdctl>,
-    /// The kubelets' manifest folders that could be read.
+    /// The static pod directories that could be read.
     pub manifest_folders: Vec<ManifestFolder>,
-    /// Things that deserve a word.
     pub notes: Vec<String>,
 }
 
 impl ApiAccess {
-    /// Plain connections with these certificates.
+    /// Uses direct connections with these certificates.
     pub fn direct(tls: TlsMaterial, settings: &Settings) -> Self {
         let has_certificate = tls.cert.is_some();
         let access = Self {
@@ -51,11 +48,10 @@ impl ApiAccess {
     }
 }
 
-/// Chooses among the ways: with certificates straight, else through port-forward; without, the
-/// certificates out of a pod that has a shell; else the pods' own etcdctl.
+/// Chooses how to reach the members, and fails if the method in `--via` cannot be used.
 ///
-/// # Errors
-/// The way that was forced cannot be gone.
+/// With a certificate, given or read from a pod that has a shell, it connects directly or else by
+/// port-forward. Without one, it runs etcdctl in the pods.
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
@@ -126,7 +122,7 @@ pub async fn open(
     access.notes.extend(read_error);
     let mut access = note_missing_certificate(access, settings, false);
     if etcd.distribution == Some(Distribution::K3s) {
-        // Its etcd is a part of k3s itself: no pod has it, and no engine.
+        // k3s embeds etcd, so the advice about pods and Docker does not apply.
         access.notes.pop();
         access.notes.push(
             "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` on one, or \
@@ -181,7 +177,7 @@ fn with_etcdctl(
     mut access: ApiAccess,
 ) -> Result<ApiAccess, ShownError> {
     if settings.login.is_some() {
-        // The words of an exec stand in the API server's audit log.
+        // The command line of an exec appears in the API server's audit log.
         return Err(ShownError::usage(
             "an etcd user and its password cannot be used with etcdctl in a pod",
         )
@@ -197,8 +193,8 @@ fn with_etcdctl(
     Ok(access)
 }
 
-/// Without a certificate nothing secret is sent, and the server's own word on what is missing is
-/// worth more than a complaint about a CA that nobody gave.
+/// Adds a note if there is no client certificate. Without a CA or a password it also skips
+/// verification: no secret is sent, and the server's error is more useful than one about an unknown CA.
 fn note_missing_certificate(
     mut access: ApiAccess,
     settings: &Settings,

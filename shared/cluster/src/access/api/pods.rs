@@ -14,7 +14,7 @@ use crate::access::nodes::SourceResult;
 /// Lines of a container's log that the diagnosis reads.
 const LOG_LINES: u32 = 600;
 
-/// Reads every pod's log and events at once; each comes through the channel when it is complete.
+/// Reads every pod's log and events concurrently, and sends each result as soon as it is complete.
 pub fn spawn(
     target: &Arc<KubeTarget>,
     pods: &[EtcdPod],
@@ -31,7 +31,7 @@ pub fn spawn(
             );
             let mut process = pod.process;
             process.log = log;
-            // Events are a bonus: without the right to read them nothing is wrong.
+            // Events are optional, so a missing permission is not an error.
             if let (Some(facts), Ok(Ok(events))) = (&mut process.pod, events) {
                 facts.events = events;
             }
@@ -41,7 +41,7 @@ pub fn spawn(
     receiver
 }
 
-/// The end of a pod's log, with the life before where it does not just run.
+/// Reads the end of a pod's log, including the previous run if the container is down or has restarted.
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
     let container = pod.container_ref();
     let began = Instant::now();

@@ -9,17 +9,14 @@ use net::{TlsError, TlsMaterial, client_config};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A machine of the same network answers in milliseconds; one behind a firewall never does.
+/// A machine on the same network responds in milliseconds, and one behind a firewall never does.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 
-/// Whether one of the endpoints can be reached from here without the API server's help.
+/// Whether any endpoint can be reached without the API server. Fails if the certificates are unusable.
 ///
-/// Private addresses are the same in many places: what is there from here may be somebody's printer,
-/// which refuses the connection, or another cluster. So a member has to accept it, and to show a
-/// certificate that `tls` trusts. One of them does: else the API server would not have answered.
-///
-/// # Errors
-/// The certificates cannot be used.
+/// A private address may belong to another device or cluster on the user's network, so the server must
+/// accept the connection and present a certificate that `tls` trusts. At least one member is up, or the
+/// API server would not have responded.
 pub async fn is_reachable(
     endpoints: &[Endpoint],
     tls: &TlsMaterial,
@@ -71,7 +68,7 @@ mod tests {
         };
         assert!(reaches(&[at(closed, false), at(open, false)]).await);
         assert!(!reaches(&[at(closed, false)]).await);
-        // It takes the connection, and is no TLS server.
+        // The listener accepts the connection, but is not a TLS server.
         assert!(!reaches(&[at(open, true)]).await);
     }
 }

@@ -11,28 +11,27 @@ use kubernetes::helper_pod::HelperPod;
 use kubernetes::pods::port_forward;
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 
-/// What the API server and a busy kubelet take to open a session.
+/// The time that the API server and a busy kubelet need to open a session.
 const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
-/// What they and the runtime take to start the helper in its pod.
+/// The time needed to start the helper binary in its pod.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
-/// Of kubeadm's static pods.
+/// The namespace of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";
 
-/// Streams to members through the API server: each goes to the pod that is at the endpoint's
-/// address, each in a session of its own.
+/// Opens a separate port-forward for each stream, to the pod at the endpoint's address.
 pub struct PodStreams {
     target: Arc<KubeTarget>,
-    /// Host of an endpoint → namespace and name of the pod there.
+    /// Maps a host to the namespace and name of its pod.
     pods: BTreeMap<String, (String, String)>,
-    /// The same for pods that the kubelets are yet to make, such as that of a member being replaced.
+    /// Pods that do not exist yet, such as that of a member that is being replaced.
     expected_pods: BTreeMap<String, (String, String)>,
-    /// For addresses at which there is no pod: from another pod's node.
+    /// Connects to addresses that have no pod.
     helper: Option<HelperPod>,
 }
 
 impl PodStreams {
-    /// To these pods, by every address that they are known under.
+    /// Indexes the pods by all of their addresses.
     pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
         let mut known = BTreeMap::new();
         for pod in pods {
@@ -51,16 +50,16 @@ impl PodStreams {
         }
     }
 
-    /// The same, with the pods that kubeadm's nodes have whenever their etcd runs
-    /// (kubernetes pkg/kubelet/config/common.go: a static pod's name ends with its node's).
+    /// Adds the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
+    /// of its node (kubernetes pkg/kubelet/config/common.go).
     #[must_use]
     pub fn with_nodes(mut self, seen: &KubernetesObservation) -> Self {
         self.expected_pods = expected_pods(seen);
         self
     }
 
-    /// The same, with a helper pod for members whose own pods are not there. A forward costs a
-    /// fraction of an exec, so it comes first.
+    /// Adds a helper pod for members that have no pod. A port-forward is tried first, because it costs
+    /// much less than an exec.
     #[must_use]
     pub fn with_helper(mut self, helper: HelperPod) -> Self {
         self.helper = Some(helper);

@@ -21,19 +21,19 @@ pub struct DockerArgs {
 /// One `--docker-host`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DockerHostArg {
-    /// The node that the engine belongs to, where it is said.
+    /// The engine's node, if the user named it.
     pub node: Option<String>,
     /// `unix://`, `ssh://` or `tcp://` address; may hold `{address}` and `{node}`.
     pub url: String,
 }
 
 impl DockerHostArg {
-    /// Whether it stands for every node.
+    /// Whether the URL has a placeholder that is filled in for each node.
     pub fn is_pattern(&self) -> bool {
         self.url.contains("{address}") || self.url.contains("{node}")
     }
 
-    /// The address for one node; an IPv6 address gets the brackets that it needs in a URL.
+    /// Returns the URL for one node, with brackets around an IPv6 address.
     pub(crate) fn expand(&self, node: &str, address: &str) -> String {
         let bracketed = format!("[{address}]");
         let host: &str = if address.contains(':') {

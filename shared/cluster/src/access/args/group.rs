@@ -73,7 +73,7 @@ impl From<ViaArg> for Via {
 }
 
 impl AccessArgs {
-    /// The flags as given, to be repeated in the commands of remedies. Never a password.
+    /// Returns the given flags, without any password, for use in suggested commands.
     pub fn to_flags(&self) -> Vec<String> {
         let mut flags = Vec::new();
         self.etcd.push_flags(&mut flags);
@@ -91,12 +91,12 @@ impl AccessArgs {
         flags
     }
 
-    /// The way that is forced.
+    /// Returns the access method that `--via` or `--local` selects.
     pub fn via(&self) -> Option<ViaArg> {
         self.via.or(self.local.then_some(ViaArg::Local))
     }
 
-    /// Whether any flag of any kind was given: then the environment of another kind does not count.
+    /// Whether any access flag was given.
     pub fn any_given(&self) -> bool {
         !self.to_flags().is_empty()
     }

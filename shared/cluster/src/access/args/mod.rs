@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The one group of access flags that all plugins share. docs/guides/access.md has the table.
+//! The access flags that both plugins share. `docs/guides/access.md` describes them.
 
 mod docker;
 mod duration;

@@ -18,7 +18,7 @@ impl SshArg {
         self.destination.contains('{')
     }
 
-    /// The destination for one node.
+    /// Returns the destination for one node.
     pub(crate) fn expand(&self, node: &str, address: &str) -> Result<Destination, String> {
         let host = match address.contains(':') {
             true => format!("[{address}]"),

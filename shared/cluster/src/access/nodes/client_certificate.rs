@@ -10,7 +10,7 @@ use net::TlsMaterial;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-/// The index of the certificate that most members are likely to accept. A tie goes to the first.
+/// Returns the index of the certificate that most members are likely to accept. The first wins a tie.
 pub fn best(found: &[TlsMaterial]) -> Option<usize> {
     let facts = |tls: &TlsMaterial| {
         certificate_facts(&CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?).ok()

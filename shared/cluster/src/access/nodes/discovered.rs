@@ -11,7 +11,7 @@ use machine::{Machine, Socket};
 
 use super::Installation;
 
-/// A node that [`open`](super::open) tried to reach with `--ssh` or `--via local`.
+/// A node that [`open`](crate::access::open) tried to reach with `--ssh` or `--via local`.
 #[derive(Clone)]
 pub struct DiscoveredNode {
     /// The connection, or why there is none. An unreachable node may still run etcd.
@@ -19,7 +19,7 @@ pub struct DiscoveredNode {
     pub installation: Option<Installation>,
     /// Its node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether only etcd's member list led to it, which it stops doing once its member is removed.
+    /// Whether the node was found only through the member list, which omits it after a removal.
     pub is_from_member_list: bool,
 }
 
@@ -35,8 +35,8 @@ impl DiscoveredNode {
     }
 }
 
-/// The nodes of the latest [`open`](super::open). Clones share them, so that a command logs in
-/// to each node once however often it looks at the cluster.
+/// The nodes of the latest discovery. Clones share them, so that a command logs in to each node once
+/// however often it observes the cluster.
 #[derive(Clone, Default)]
 pub struct DiscoveredNodes {
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
@@ -45,7 +45,7 @@ pub struct DiscoveredNodes {
 }
 
 impl DiscoveredNodes {
-    /// All nodes, the unreachable ones included.
+    /// Returns all nodes, including unreachable ones.
     pub fn all(&self) -> Vec<DiscoveredNode> {
         self.nodes
             .lock()
@@ -53,7 +53,7 @@ impl DiscoveredNodes {
             .clone()
     }
 
-    /// The machine with this [`Machine::name`], which is also the `seen_on` of its processes.
+    /// Returns the machine with this [`Machine::name`], which is also the `seen_on` of its processes.
     pub fn machine(&self, name: &str) -> Option<Arc<dyn Machine>> {
         let mut machines = self.all().into_iter().filter_map(|node| node.machine.ok());
         machines.find(|machine| machine.name() == name)
@@ -125,7 +125,7 @@ impl StreamFactory for DiscoveredNodes {
     }
 }
 
-/// The member name and the hosts that an etcd with this configuration advertises to its peers.
+/// Returns the member name and the hosts that an etcd with this configuration advertises.
 pub(crate) fn names_in(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
     let Some(peer_urls) = config.get("initial-advertise-peer-urls") else {
         return config.get("name").map(str::to_owned).into_iter().collect();

@@ -10,9 +10,9 @@ use net::{Pem, TlsError, TlsMaterial};
 /// How etcd is set up on one machine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Installation {
-    /// `None` if the operator set etcd up without one.
+    /// `None` if etcd was set up without a known distribution.
     pub distribution: Option<Distribution>,
-    /// The file that it was recognized by.
+    /// The file from which the installation was recognized.
     pub file: String,
     /// The systemd unit that runs etcd, or the program that manages it.
     pub unit: Option<String>,
@@ -49,13 +49,13 @@ impl Installation {
         Ok(tls)
     }
 
-    /// The kubelet's directory, if the manifest is in it.
+    /// Returns the static pod directory, if the manifest is in it.
     pub(crate) fn manifest_directory(&self) -> Option<&str> {
         let (directory, _) = self.file.rsplit_once('/')?;
         directory.ends_with("/manifests").then_some(directory)
     }
 
-    /// The client endpoints in its configuration, or else the machine's loopback address.
+    /// Returns the configured client endpoints, or else the machine's loopback address.
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
         let found = endpoints_of(&self.config);
         if !found.is_empty() {

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use tokio::sync::watch;
 
-/// Hosts that give no sign of life, told by who asks the members to who asks the engines.
+/// The hosts whose etcd does not respond. The member probes report them to the Docker queries.
 ///
-/// An engine behind ssh may take several times as long as a plain connection. Where its node's own
-/// etcd gives no sign either and all else is known, the report no longer waits for that engine.
+/// An engine behind ssh has a much longer timeout than a member. If its host is silent and all other
+/// results are in, the report stops waiting for that engine.
 #[derive(Clone, Debug, Default)]
 pub struct SilentHosts(watch::Sender<BTreeSet<String>>);
 
 impl SilentHosts {
-    /// Takes note of hosts (names or addresses as in a URL, IPv6 without brackets).
+    /// Marks hosts as silent. IPv6 addresses have no brackets.
     pub fn notify(&self, hosts: BTreeSet<String>) {
         self.0.send_if_modified(|known| {
             let before = known.len();
@@ -21,14 +21,14 @@ impl SilentHosts {
         });
     }
 
-    /// Ends when the host of this address (`ssh://root@10.0.0.1`) is told to be silent; never where
-    /// the address has no host.
+    /// Completes when the host of a URL such as `ssh://root@10.0.0.1` is marked as silent. It never
+    /// completes if the URL has no host.
     pub async fn wait_until_silent(&self, address: &str) {
         let url = url::Url::parse(address).ok();
         if let Some(host) = url.as_ref().and_then(url::Url::host_str) {
             let host = host.trim_matches(['[', ']']);
             let mut known = self.0.subscribe();
-            // It cannot close: `self` holds the other end.
+            // The channel cannot close, because `self` holds the sender.
             if known.wait_for(|silent| silent.contains(host)).await.is_ok() {
                 return;
             }

@@ -14,55 +14,48 @@ use super::topology_cache::CacheKeys;
 use crate::access::api::etcdctl::PodEtcdctl;
 use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
 
-/// A way into etcd, ready to be used: what the sources found.
+/// The endpoints, credentials and transport with which to observe a cluster.
 ///
-/// Slow or dead parts of the discovery do not hold up the rest: what is still on its way comes
-/// through the channels.
+/// Results that are still pending arrive through the channels, so a slow source delays nothing else.
 pub struct Access {
     /// How etcd is reached.
     pub report: AccessReport,
-    /// Endpoints to ask first.
+    /// The endpoints to probe first.
     pub seeds: Vec<Endpoint>,
     /// Certificates for etcd; keys stay in memory.
     pub tls: TlsMaterial,
-    /// Streams to the members other than plain TCP, such as port-forwards.
+    /// The tunnel to use instead of direct TCP connections, such as a port-forward.
     pub streams: Option<Arc<dyn StreamFactory>>,
-    /// Where there are no connections at all: etcdctl in the members' pods.
+    /// Set if the members are queried with the etcdctl in their pods.
     pub etcdctl: Option<PodEtcdctl>,
-    /// etcd user.
     pub login: Option<Login>,
     /// Processes that run etcd, as the engines and nodes report them.
     pub processes: mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>,
-    /// The Kubernetes side, where it is asked.
+    /// The result of the Kubernetes query, if one was started.
     pub kubernetes: Option<mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>>,
-    /// The kubelets' manifest folders that could be read.
+    /// The static pod directories that could be read.
     pub manifest_folders: Vec<ManifestFolder>,
     /// Members known from configuration or from the cache, for when no member answers.
     pub expected: ExpectedCluster,
-    /// What the topology is remembered by.
+    /// The keys under which the topology is cached.
     pub cache_keys: CacheKeys,
-    /// Where to tell which hosts give no sign, so that nobody waits for their engines.
+    /// Receives the unresponsive hosts, so that their Docker engines are not awaited.
     pub silent: SilentHosts,
-    /// The settings.
     pub settings: Arc<Settings>,
 }
 
-/// What configuration or an earlier run tell of the cluster.
+/// What the settings and the topology cache say about the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExpectedCluster {
-    /// Its members.
     pub members: Vec<ListedMember>,
-    /// Its newest revision then; 0 where that is not known.
+    /// The latest cached revision, or 0 if it is unknown.
     pub revision: i64,
     /// The endpoints and nodes that the user named.
     pub named: NamedTargets,
 }
 
 impl Access {
-    /// What opens connections to the members.
-    ///
-    /// # Errors
-    /// The certificates cannot be used.
+    /// Creates a dialer for the members. Fails if the certificates are unusable.
     pub fn dialer(&self) -> Result<Dialer, ShownError> {
         let tls = Arc::new(client_config(&self.tls)?);
         let dialer = Dialer::new(tls, self.settings.dial_timeout);

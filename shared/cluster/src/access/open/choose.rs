@@ -5,27 +5,24 @@ use diagnosis::model::Via;
 
 use crate::access::Origin;
 
-/// What decides the way into etcd.
+/// The inputs that decide the access method.
 #[derive(Clone, Copy, Debug)]
 pub struct MethodInputs {
-    /// `--via`.
+    /// The method given with `--via`.
     pub forced: Option<Via>,
-    /// Where endpoints came from.
     pub endpoints: Origin,
-    /// Where Docker engines came from.
     pub docker: Origin,
-    /// Where ssh destinations came from.
     pub ssh: Origin,
     /// Whether a kubectl flag was given.
     pub kube_flags: bool,
-    /// Whether there is a kubeconfig with a current context, or a pod's account.
+    /// Whether there is a kubeconfig with a current context, or a service account.
     pub kubeconfig: bool,
-    /// Whether this machine has files of an etcd.
+    /// Whether this machine has an etcd installation.
     pub local_files: bool,
 }
 
-/// The first way that applies: ssh, endpoints, Docker, this machine, the Kubernetes API.
-/// An explicit flag of any kind comes before the environment and the files of another.
+/// Chooses the first access method that applies: ssh, endpoints, Docker, this machine, the Kubernetes
+/// API. Flags take precedence over the environment and the settings file.
 pub fn choose(given: &MethodInputs) -> Result<Via, ShownError> {
     if let Some(via) = given.forced {
         return Ok(via);

@@ -14,7 +14,7 @@ use crate::access::settings::{Origin, endpoints, overridden};
 use crate::access::source::docker;
 
 impl Opener {
-    /// The endpoints as given.
+    /// Uses the endpoints that the user gave.
     pub(super) fn endpoints(mut self) -> Result<Access, ShownError> {
         let seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
@@ -36,7 +36,7 @@ impl Opener {
         let tls = self.tls.clone();
         self.named.endpoints.clone_from(&seeds);
         let (config_channel, _) = mpsc::unbounded_channel();
-        // Engines that were named beside the endpoints add what they say of the containers.
+        // Any engines that the user also named supply the state of the containers.
         let processes = self.query_engines(&config_channel, &[], &seeds)?;
         let kubernetes = self.kubernetes_in_background();
         self.finish(
@@ -50,7 +50,7 @@ impl Opener {
         )
     }
 
-    /// The etcd containers of Docker engines.
+    /// Finds the endpoints and certificates in the etcd containers of Docker engines.
     pub(super) async fn docker(mut self) -> Result<Access, ShownError> {
         if self.settings.docker_hosts.is_empty() && self.settings.docker_context.is_none() {
             return Err(ShownError::usage("`--via docker` needs an engine")
@@ -70,7 +70,7 @@ impl Opener {
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;
         if seeds.is_empty() && cached.is_none() {
-            // Nothing came: say why, engine by engine.
+            // Report the reason for each engine.
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
             if patterns && nodes.is_empty() {
                 error = error.caused_by("Kubernetes lists no etcd node");

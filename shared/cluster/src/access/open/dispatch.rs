@@ -18,7 +18,7 @@ use crate::access::settings::named::unused_note;
 use crate::access::source::machine::Search;
 use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
 
-/// Finds the ways into etcd: the first that applies, or the one forced by `--via`.
+/// Opens the access method given with `--via`, or else the first that applies.
 pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownError>> {
     // Each crate that awaits an unboxed future gets its own copy of the code, which is large.
     Box::pin(select_and_open(settings))
@@ -27,7 +27,7 @@ pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownE
 async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
     let (context, kubeconfig_error) = match current_context(&kube_options(&settings)) {
-        // What the kubeconfig names is another cluster.
+        // The kubeconfig describes another cluster.
         _ if settings.disposable.is_some() => (None, None),
         Ok(context) => (context, None),
         Err(error) if settings.kube_given => return Err(error.into()),

@@ -16,11 +16,10 @@ use super::{Access, Topology};
 use crate::access::api::{self, ApiAccess};
 use crate::access::nodes::SourceResult;
 
-/// Who tells the nodes.
+/// Where the list of nodes came from.
 enum NodeSource {
-    /// Kubernetes.
     Api(Box<ApiResponse>),
-    /// An earlier run, with what Kubernetes may still say.
+    /// The topology of an earlier run, and the Kubernetes query, which may still complete.
     Cached(Topology, Option<KubeReceiver>),
 }
 
@@ -34,10 +33,10 @@ pub(super) struct KnownNodes {
 }
 
 impl Opener {
-    /// What the Kubernetes API tells, by the best way from here.
+    /// Finds the members through the Kubernetes API, or else in the cache.
     pub(super) async fn api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
-        // Without a certificate what an earlier run saw opens no door: the pods have one, so that a slow API
-        // server, one that has just got its etcd back, is worth waiting for.
+        // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
+        // for a slow API server, such as one whose etcd has just recovered.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
         let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
         let nodes = self.nodes(timeout).await?;
@@ -124,8 +123,8 @@ impl Opener {
         })
     }
 
-    /// What Kubernetes says; where it does not answer (within `patience`, if there is a choice), what an
-    /// earlier run saw of the same context, and what Kubernetes may still say; else its error.
+    /// Lists the nodes through the API. If this context has a cached topology, it is used when the API
+    /// fails or exceeds `timeout`.
     async fn nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
         let no_certificate_yet = TlsMaterial::default();
         let cached = self.cached(&self.keys(&[], &no_certificate_yet));
@@ -139,7 +138,7 @@ impl Opener {
             };
         };
         let Some(topology) = cached else {
-            // Nothing else tells the nodes: a slow server is waited for.
+            // There is no other source, so wait even for a slow server.
             let result = task.result().await.map_err(explain_api_failure)?;
             return Ok(NodeSource::Api(Box::new(result)));
         };
@@ -167,8 +166,7 @@ impl Opener {
         Ok(NodeSource::Cached(topology, Some(late)))
     }
 
-    /// What Kubernetes says beside the way taken: it comes when it comes, but the report waits for it
-    /// no longer than for a member.
+    /// Lets the Kubernetes query add to the report, which waits no longer for it than for a member.
     pub(super) fn kubernetes_in_background(&mut self) -> Option<KubeReceiver> {
         let task = self.kube.take()?;
         Some(task.forward(self.settings.command_timeout))
@@ -183,7 +181,7 @@ fn node_addresses(found: &ApiDiscovery) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Why nothing tells the nodes, and what can be done without them.
+/// Adds the likely cause, and how to reach etcd without the API server.
 fn explain_api_failure(error: KubeError) -> ShownError {
     let is_down = (error.is_transient() && !error.is_rejection())
         || matches!(error, KubeError::TimedOut { .. });

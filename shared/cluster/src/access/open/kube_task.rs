@@ -11,33 +11,32 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::access::nodes::SourceResult;
 
-/// How often the API server is tried before it counts as down.
+/// How many times the API server is tried before it counts as down.
 const MAX_ATTEMPTS: u32 = 4;
-/// After so long there is no other try.
+/// No further attempt starts after this time.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two tries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(350);
 
-/// What Kubernetes says, when it comes.
+/// Delivers the result of the Kubernetes query.
 pub(super) type KubeReceiver = mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>;
 
-/// The API server, and what it told.
+/// The API client, and what was discovered with it.
 pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 
-/// The Kubernetes API being asked while everything else goes on.
+/// A query of the Kubernetes API that runs in the background.
 pub(super) struct KubeTask {
     /// The server's address.
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
-    /// Since when time counts.
+    /// The time from which timeouts are measured.
     started_at: watch::Receiver<Option<Instant>>,
 }
 
 impl KubeTask {
-    /// Logs in and asks for the nodes and the etcd pods (of one namespace, where it is given).
+    /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
     ///
-    /// A person may have to type or to confirm something for the login: where Kubernetes is `wanted` time
-    /// counts from when that is done. Where it only adds to the report, nobody waits for a login.
+    /// The login may be interactive. If the result `is_required`, timeouts start after the login.
+    /// Otherwise the result only adds to the report, and they start immediately.
     pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
         let server = login.server.clone();
         let (begin, started_at) = watch::channel((!is_required).then(Instant::now));
@@ -60,7 +59,7 @@ impl KubeTask {
         }
     }
 
-    /// What it tells, however long that takes.
+    /// Waits for the result without a timeout.
     pub async fn result(&mut self) -> Result<ApiResponse, KubeError> {
         (&mut self.result).await.unwrap_or_else(|error| {
             Err(KubeError::Other {
@@ -71,14 +70,14 @@ impl KubeTask {
         })
     }
 
-    /// The same, unless it needs longer than the limit; it goes on then.
+    /// Waits for the result until `limit`. After a timeout, the query keeps running.
     pub async fn result_within(
         &mut self,
         limit: Duration,
     ) -> Option<Result<ApiResponse, KubeError>> {
         match self.began().await {
             Some(began) => timeout_at(began + limit, self.result()).await.ok(),
-            // There are no credentials, hence it has ended.
+            // The login failed, so the task has finished.
             None => Some(self.result().await),
         }
     }
@@ -88,8 +87,7 @@ impl KubeTask {
         began.ok().and_then(|at| *at)
     }
 
-    /// What it tells, when it comes. A server that needs longer than the limit counts as one that does
-    /// not answer: nothing waits for it.
+    /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
     pub fn forward(mut self, limit: Duration) -> KubeReceiver {
         let (sender, receiver) = mpsc::unbounded_channel();
         tokio::spawn(async move {
@@ -119,10 +117,10 @@ impl KubeTask {
     }
 }
 
-/// Why there is nothing to come.
+/// Converts a failed query to a result.
 pub(super) fn missing(server: String, error: KubeError) -> SourceResult<KubernetesObservation> {
     if error.is_rejection() {
-        // It answers, and says no to this account.
+        // The server is reachable, but rejects this account.
         return SourceResult::Found(KubernetesObservation {
             server,
             reachable: Some(Ok(())),
@@ -135,15 +133,14 @@ pub(super) fn missing(server: String, error: KubeError) -> SourceResult<Kubernet
     }
 }
 
-/// What has come already.
+/// Returns a channel that already holds the result.
 pub(super) fn ready(arrival: SourceResult<KubernetesObservation>) -> KubeReceiver {
     let (sender, receiver) = mpsc::unbounded_channel();
     let _ = sender.send(arrival);
     receiver
 }
 
-/// Asks, and again while the server is only out of reach for a moment: a load balancer notices a dead
-/// API server some seconds late.
+/// Retries transient errors, because a load balancer takes seconds to notice a failed API server.
 async fn observe_with_retries(
     target: &KubeTarget,
     namespace: Option<&str>,

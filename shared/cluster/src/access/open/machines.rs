@@ -172,7 +172,7 @@ impl Opener {
     }
 }
 
-/// The first node's error with its next step, followed by the other nodes' messages.
+/// Returns the first node's error with its hint, followed by the other nodes' messages.
 fn no_node_error(arrivals: Vec<SourceResult<ProcessObservation>>) -> ShownError {
     let errors = arrivals.into_iter().filter_map(|arrival| match arrival {
         SourceResult::Missing { error, .. } => Some(error),

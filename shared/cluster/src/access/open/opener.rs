@@ -17,21 +17,20 @@ use crate::access::settings::disposable::Loopback;
 use crate::access::source::docker::{self, ContainerConfig};
 use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 
-/// How much longer than a member an engine may take to be connected to: a login by ssh and a program
-/// to be started there, on a node that may be busy.
+/// Multiplies the dial timeout for a node or an engine, which needs an ssh login and a new process on a
+/// machine that may be busy.
 pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
 
 pub(super) struct Opener {
     pub settings: Arc<Settings>,
     /// The certificates that the user gave.
     pub tls: TlsMaterial,
-    /// The way taken.
     pub via: Via,
     pub context: Option<CurrentContext>,
     pub kube: Option<KubeTask>,
     pub notes: Vec<String>,
     pub named: NamedTargets,
-    /// Tells the engines' side which nodes are not worth waiting for.
+    /// The hosts whose Docker engines should no longer be awaited.
     pub silent: SilentHosts,
 }
 
@@ -51,7 +50,7 @@ impl Opener {
         CacheKeys::of(context, seeds, tls)
     }
 
-    /// Starts asking the engines that were named, if any, for the cluster at these endpoints.
+    /// Starts querying the engines that the user named, if any, for the cluster at these endpoints.
     pub(super) fn query_engines(
         &mut self,
         config_channel: &mpsc::UnboundedSender<ContainerConfig>,
@@ -148,7 +147,7 @@ impl Opener {
     }
 }
 
-/// Streams other than plain TCP.
+/// Returns the port mapping of a disposable cluster.
 fn streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
     let own = settings.disposable.clone()?;
     Some(Arc::new(Loopback(own)))

@@ -13,37 +13,34 @@ use kubernetes::CurrentContext;
 use net::{TlsMaterial, fingerprint};
 use serde::{Deserialize, Serialize};
 
-/// The last good topology of one cluster: names, URLs, ids. No secret is ever in it.
+/// The last known names, URLs and ids of a cluster. It never contains a secret.
 ///
-/// It is kept because the API server dies with etcd: without it nothing would tell where the
-/// members are when they are needed most. It is never an input to a plan.
+/// The API server fails when etcd does, so this may be the only record of where the members are during
+/// an outage. It is never an input to a plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Topology {
-    /// Shape of the file.
+    /// The version of the file format.
     pub schema: String,
-    /// The cluster.
     pub cluster_id: ClusterId,
-    /// When it was seen.
     pub saved_at: Timestamp,
-    /// Its newest revision then.
+    /// The cluster's latest revision when this was saved.
     #[serde(default)]
     pub revision: i64,
-    /// What it is found by ([`CacheKeys`]).
+    /// The lookup keys. See [`CacheKeys`].
     #[serde(default)]
     pub keys: BTreeSet<String>,
-    /// Its members.
     pub members: Vec<ListedMember>,
-    /// Its nodes: name and address.
+    /// The name and address of each node.
     pub nodes: Vec<(String, String)>,
 }
 
 impl Topology {
-    /// Whether this context led to it.
+    /// Whether this topology was saved for the context.
     pub fn is_of(&self, context: &CurrentContext) -> bool {
         self.keys.contains(&context_key(context))
     }
 
-    /// Name and address of the nodes; where no API server told them, of the members.
+    /// Returns the names and addresses of the nodes, or of the members if no nodes are known.
     pub(crate) fn node_addresses(&self) -> Vec<(String, String)> {
         if !self.nodes.is_empty() {
             return self.nodes.clone();
@@ -55,7 +52,7 @@ impl Topology {
         self.members.iter().filter_map(of).collect()
     }
 
-    /// The members' client endpoints.
+    /// Returns the members' client endpoints.
     pub fn endpoints(&self) -> Vec<Endpoint> {
         let urls = self.members.iter().filter_map(|m| m.client_urls.first());
         urls.filter_map(|url| Endpoint::parse(url, true).ok())
@@ -63,26 +60,24 @@ impl Topology {
     }
 }
 
-/// Version of the file's shape.
 const SCHEMA: &str = "kubectl-etcd/topology/v1";
 
-/// What a topology is found by: the kubeconfig context that led to it, and its endpoints.
+/// The lookup keys of a topology: its kubeconfig context and its endpoints.
 ///
-/// None of them may ever lead to another cluster's. A context's name and an address do not tell
-/// clusters apart, let alone etcd's own id, which is made of the first members' addresses: two sites
-/// with the same private network have all three in common. Their CAs differ.
+/// A key must never match another cluster, so it includes the CA. Two sites with the same private
+/// network can share context names, addresses and even the cluster id, which derives from addresses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CacheKeys {
     context: Option<String>,
-    /// `host:port` of those asked.
+    /// The `host:port` of each seed endpoint.
     endpoints: BTreeSet<String>,
-    /// That of the CA that verifies the members' certificates. Without one no endpoint is a key.
+    /// The fingerprint of etcd's CA. Without it, endpoints are not used as keys.
     ca: Option<String>,
 }
 
 impl CacheKeys {
-    /// The keys of one run. `context` is that which led to etcd, and none where endpoints or engines
-    /// were named: those may be of another cluster than the context beside them.
+    /// Creates the keys of one run. Pass no `context` if the user named endpoints or engines, because
+    /// those may belong to another cluster.
     pub fn of(context: Option<&CurrentContext>, seeds: &[Endpoint], tls: &TlsMaterial) -> Self {
         Self {
             context: context.map(context_key),
@@ -97,7 +92,8 @@ impl CacheKeys {
         endpoints.chain(self.context.clone()).collect()
     }
 
-    /// The file's name: what was reached in the same way is the same cluster, or has taken its place.
+    /// Returns the cache file name, keyed by context, or else by cluster id and CA. A cluster with the
+    /// same key is the same cluster or its successor, so it overwrites the file.
     fn file_name(&self, cluster: ClusterId) -> Option<String> {
         let identity = match (&self.context, &self.ca) {
             (Some(context), _) => context.clone(),
@@ -112,7 +108,7 @@ fn context_key(context: &CurrentContext) -> String {
     format!("context {} {}", context.name, context.fingerprint)
 }
 
-/// Where an endpoint is. This machine's own ports lead wherever a forward leads today.
+/// Returns `host:port`, except for loopback, where a forwarded port can lead to any cluster.
 fn endpoint_key(endpoint: &Endpoint) -> Option<String> {
     let address = endpoint.host.parse::<std::net::IpAddr>();
     let is_here = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
@@ -124,29 +120,27 @@ fn read(file: &Path) -> Option<Topology> {
     (topology.schema == SCHEMA).then_some(topology)
 }
 
-/// The folder of the cache.
+/// A directory with one topology file for each cluster.
 #[derive(Clone, Debug)]
 pub struct TopologyCache {
     directory: PathBuf,
 }
 
 impl TopologyCache {
-    /// `$XDG_CACHE_HOME/kubectl-etcd/topology`.
+    /// Uses `$XDG_CACHE_HOME/kubectl-etcd/topology`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
         Some(Self::at(&base.cache_dir().join("kubectl-etcd/topology")))
     }
 
-    /// In another folder.
     pub fn at(directory: &Path) -> Self {
         Self {
             directory: directory.to_owned(),
         }
     }
 
-    /// The context's own topology, or else the newest that one of the keys leads to.
-    /// A dead member's own endpoint leads to the
-    /// others. Unreadable files are passed over: a cache may be damaged without harm.
+    /// Returns the context's topology, or else the newest that matches a key, so that a failed member's
+    /// endpoint still leads to the others. Unreadable files are skipped, because this is only a cache.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
         // Reading every file for every context would make a check of all contexts quadratic.
         let own = keys
@@ -164,7 +158,7 @@ impl TopologyCache {
         found.max_by_key(|topology| topology.saved_at)
     }
 
-    /// Every readable topology, for completion of names.
+    /// Returns every readable topology.
     pub fn all(&self) -> Vec<Topology> {
         let Ok(entries) = fs::read_dir(&self.directory) else {
             return Vec::new();
@@ -174,8 +168,7 @@ impl TopologyCache {
             .collect()
     }
 
-    /// Remembers what an observation saw, where something can lead to it again.
-    /// Failures to write are returned for a note; they spoil nothing.
+    /// Saves the observed topology if it has a key. A write error is harmless, and only needs a note.
     pub fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
         let Some(cluster_id) = observation.cluster_id else {
             return Ok(());
@@ -188,7 +181,7 @@ impl TopologyCache {
         let urls = members.iter().flat_map(|member| &member.client_urls);
         let own = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
         keys.endpoints.extend(own);
-        // Nodes none of which carries a member are another cluster's.
+        // If no node has a member, the nodes belong to another cluster.
         let has_members = observation.members.iter().any(|m| m.node.is_some());
         let kubernetes = observation.kubernetes.iter().filter(|_| has_members);
         let nodes = kubernetes.flat_map(|k| &k.nodes);
@@ -207,7 +200,7 @@ impl TopologyCache {
                 .collect(),
         };
         fs::create_dir_all(&self.directory)?;
-        // Beside and renamed: two runs at once never leave half a file.
+        // The rename is atomic, so concurrent runs never leave a partial file.
         let temporary = self
             .directory
             .join(format!(".{file}.{}", std::process::id()));
@@ -224,7 +217,7 @@ mod tests {
     use diagnosis::model::{AccessReport, ListSource, MemberObservation, OBSERVATION_SCHEMA, Via};
     use net::Pem;
 
-    /// What a run saw of a cluster of one member at this address.
+    /// Returns an observation of a one-member cluster at this address.
     fn seen(id: u64, address: &str) -> Observation {
         let listed = ListedMember {
             client_urls: vec![format!("https://{address}:2379")],
@@ -254,7 +247,7 @@ mod tests {
         }
     }
 
-    /// The name is the same everywhere; `site` is what the kubeconfig says else.
+    /// Returns a context that differs from the others only in its fingerprint.
     fn context(site: &str) -> CurrentContext {
         CurrentContext {
             name: "kubernetes-admin@kubernetes".to_owned(),
@@ -277,7 +270,7 @@ mod tests {
         CacheKeys::of(None, &[Endpoint::parse(url, true).unwrap()], tls)
     }
 
-    /// The first host of each cluster's own members, by which the tests tell them apart.
+    /// Returns the first host of the matching cluster, which identifies it in these tests.
     fn found(cache: &TopologyCache, keys: &CacheKeys) -> Option<String> {
         let topology = cache.find(keys)?;
         Some(topology.endpoints()[0].host.clone())
@@ -290,7 +283,7 @@ mod tests {
         let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &own).unwrap();
         assert_eq!(found(&cache, &own).as_deref(), Some("10.0.0.1"));
-        // Before any certificate is known.
+        // The context is enough before any certificate is known.
         let early = CacheKeys::of(Some(&context("a")), &[], &TlsMaterial::default());
         assert_eq!(found(&cache, &early).as_deref(), Some("10.0.0.1"));
         let member = by_endpoint("10.0.0.1", &tls("AAAA"));
@@ -322,7 +315,7 @@ mod tests {
         let of_ca = |tls: &TlsMaterial| found(&cache, &by_endpoint("10.0.0.1", tls));
         assert_eq!(of_ca(&tls("AAAA")).as_deref(), Some("10.0.0.2"));
         assert_eq!(of_ca(&tls("BBBB")).as_deref(), Some("10.0.0.3"));
-        // Without a CA nothing tells which site it is.
+        // Without a matching CA, the site is unknown.
         let anyone = TlsMaterial {
             insecure: true,
             ..tls("AAAA")
@@ -352,7 +345,7 @@ mod tests {
         let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &by_context).unwrap();
         cache.save(&seen(2, "10.0.0.9"), &by_context).unwrap();
-        // The old one is still there for who names it.
+        // The old cluster can still be found by its endpoint.
         let old = by_endpoint("10.0.0.1", &tls("AAAA"));
         cache.save(&seen(1, "10.0.0.1"), &old).unwrap();
         assert_eq!(found(&cache, &by_context).as_deref(), Some("10.0.0.9"));

@@ -22,13 +22,9 @@ use crate::access::args::{DockerHostArg, SshArg};
     try_from = "Raw"
 )]
 pub struct ContextFile {
-    /// etcd endpoints.
     pub endpoints: Vec<String>,
-    /// CA file.
     pub cacert: Option<PathBuf>,
-    /// Client certificate file.
     pub cert: Option<PathBuf>,
-    /// Client key file.
     pub key: Option<PathBuf>,
     /// Docker engines; one or a list.
     pub docker_hosts: Vec<DockerHostArg>,
@@ -78,7 +74,7 @@ impl TryFrom<Raw> for ContextFile {
             .into_vec()
             .into_iter()
             .map(|text| text.parse().map_err(|why| format!("ssh: {why}")));
-        // A host that cannot be read is kept as it is: the engine layer names it when it is used.
+        // An invalid host is kept, so that the Docker client reports it when it is used.
         let docker_hosts = raw.docker_host.into_vec().into_iter().map(|text| {
             text.parse().unwrap_or(DockerHostArg {
                 node: None,
@@ -97,7 +93,6 @@ impl TryFrom<Raw> for ContextFile {
 }
 
 impl ContextFile {
-    /// Reads the file's text.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.trim().is_empty() {
             return Ok(Self::default());
@@ -105,7 +100,7 @@ impl ContextFile {
         serde_saphyr::from_str(text).map_err(|error| error.to_string())
     }
 
-    /// Loads the file of a context; `None` where there is none.
+    /// Loads the file of a context, if it exists.
     pub fn load(context: &str) -> Result<Option<Self>, ShownError> {
         match Self::path(context) {
             Some(path) => Self::load_from(&path),
@@ -113,7 +108,7 @@ impl ContextFile {
         }
     }
 
-    /// Loads a file; `None` where it does not exist.
+    /// Returns `None` if the file does not exist.
     pub(crate) fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
@@ -129,7 +124,6 @@ impl ContextFile {
         })
     }
 
-    /// Where the file of a context is.
     pub fn path(context: &str) -> Option<PathBuf> {
         let base = etcetera::choose_base_strategy().ok()?;
         Some(
@@ -140,7 +134,7 @@ impl ContextFile {
     }
 }
 
-/// A context's name may hold slashes and colons (EKS ARNs do): none of them may leave the folder.
+/// Returns a file name that cannot escape the directory. Context names such as EKS ARNs have slashes.
 fn file_name(context: &str) -> String {
     let safe: String = context
         .chars()

@@ -6,19 +6,18 @@ use async_trait::async_trait;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use tokio::net::TcpStream;
 
-/// A cluster of our own making on an engine of this machine: which of the engine's containers are
-/// its, and where on this machine its members' addresses are reached.
+/// A temporary cluster that this tool created in a local Docker engine.
 ///
-/// What the engine, the kubeconfig and the cache know of other clusters is none of its business.
+/// Other containers, the kubeconfig and the cache describe other clusters, so they are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DisposableCluster {
     /// `key=value`: the label that all its containers have.
     pub label: String,
-    /// Member's host, as it advertises it, and the port on 127.0.0.1 that leads to its client port.
+    /// Maps each member's advertised host to the port on 127.0.0.1 that publishes its client port.
     pub ports: BTreeMap<String, u16>,
 }
 
-/// Streams to the ports on 127.0.0.1.
+/// Connects to the members' published ports on 127.0.0.1.
 pub(crate) struct Loopback(pub(crate) DisposableCluster);
 
 #[async_trait]
@@ -26,7 +25,7 @@ impl StreamFactory for Loopback {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let failed = |error: &std::io::Error| EtcdError::from_io(&endpoint.to_string(), error);
         let Some(port) = self.0.ports.get(&endpoint.host) else {
-            // Nothing else belongs to it: another cluster must not be reached by mistake.
+            // Any other host could belong to another cluster.
             return Err(failed(&std::io::ErrorKind::AddrNotAvailable.into()));
         };
         let stream = TcpStream::connect(("127.0.0.1", *port))

@@ -5,8 +5,8 @@ use etcd_api::Endpoint;
 
 use crate::access::Settings;
 
-/// The endpoints of flags, environment or context file. Without a scheme it is TLS when
-/// certificates were given, as etcdctl decides.
+/// Parses the endpoints in the settings. As in etcdctl, one without a scheme uses TLS if certificates
+/// were given.
 pub fn seeds(settings: &Settings) -> Result<Vec<Endpoint>, ShownError> {
     let tls = settings.cacert.is_some() || settings.cert.is_some() || settings.insecure;
     let mut seeds = Vec::new();

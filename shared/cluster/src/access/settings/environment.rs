@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-/// The variables that name a cluster, read once; tests build their own.
+/// A copy of the environment variables that select a cluster. Tests build their own.
 #[derive(Clone, Debug, Default)]
 pub struct Environment {
     variables: BTreeMap<String, String>,
 }
 
 impl Environment {
-    /// This process's environment; empty variables count as unset.
+    /// Reads this process's environment. Empty variables count as unset.
     pub fn from_process() -> Self {
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -24,7 +24,6 @@ impl Environment {
         Self { variables }
     }
 
-    /// An environment of the pairs given.
     pub fn of<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let variables = pairs
             .into_iter()
@@ -33,7 +32,6 @@ impl Environment {
         Self { variables }
     }
 
-    /// One variable.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(String::as_str)
     }

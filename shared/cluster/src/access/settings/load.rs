@@ -8,11 +8,10 @@ use kubernetes::{KubeOptions, current_context};
 use super::{ContextFile, Environment, Settings, follows_context};
 use crate::access::args::AccessArgs;
 
-/// kubectl's own default is no limit. This long is waited for a slow server where nothing else tells
-/// the nodes; where something does, the report does not wait for it (`access::open`).
+/// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The selection that the settings name.
+/// Returns the options for the Kubernetes client.
 pub fn kube_options(settings: &Settings) -> KubeOptions {
     let kube = &settings.kube;
     let request_timeout = kube.request_timeout.unwrap_or(REQUEST_TIMEOUT);
@@ -37,8 +36,8 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     if !follows_context(args, &environment) {
         return Ok(bare);
     }
-    // A broken default kubeconfig must not stop someone who gave endpoints; one that was asked
-    // for by name is an error below.
+    // A broken default kubeconfig must not stop a user who gave endpoints. `open` reports the error if
+    // the kubeconfig was named explicitly.
     let context = current_context(&kube_options(&bare)).ok().flatten();
     let file = match &context {
         Some(context) => ContextFile::load(&context.name)?,

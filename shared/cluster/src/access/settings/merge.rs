@@ -23,80 +23,60 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Where a setting came from; shown in the report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Origin {
-    /// It was not set.
     #[default]
     Unset,
-    /// A flag.
     Flag,
-    /// The environment.
     Environment,
     /// The file of the kubeconfig context.
     ContextFile,
 }
 
-/// Everything that was asked for, merged: flags, then the environment, then the context's file.
+/// The access settings. Flags override the environment, which overrides the context's file.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// etcd endpoints.
     pub endpoints: Vec<String>,
-    /// Where they came from.
     pub endpoints_origin: Origin,
-    /// CA file.
     pub cacert: Option<PathBuf>,
-    /// Client certificate file.
     pub cert: Option<PathBuf>,
-    /// Client key file.
     pub key: Option<PathBuf>,
-    /// etcd user and password.
     pub login: Option<Login>,
     /// Accept any server certificate of etcd.
     pub insecure: bool,
-    /// Time allowed for a connection.
     pub dial_timeout: Duration,
-    /// Time allowed for one call.
     pub command_timeout: Duration,
-    /// Docker engines.
     pub docker_hosts: Vec<DockerHostArg>,
-    /// Docker context.
     pub docker_context: Option<String>,
-    /// Where the Docker settings came from.
     pub docker_origin: Origin,
-    /// ssh destinations.
     pub ssh: Vec<SshArg>,
-    /// Where they came from.
     pub ssh_origin: Origin,
     /// The node helper to run on machines.
     pub helper: HelperSource,
-    /// The machines reached with these settings. It is empty until [`open`](super::open) fills it.
+    /// The machines reached with these settings. [`open`](crate::access::open) fills it.
     pub nodes: DiscoveredNodes,
-    /// kubectl's flags as given.
     pub kube: KubeArgs,
     /// Whether a kubectl flag was given.
     pub kube_given: bool,
-    /// The way that is forced.
+    /// The access method given with `--via`.
     pub via: Option<Via>,
-    /// The image of helper pods.
     pub helper_image: Option<String>,
-    /// The flags as given, for remedies.
+    /// The flags as given, for use in suggested commands.
     pub flags: Vec<String>,
-    /// The cluster is one of our own making.
+    /// Set if this tool created the cluster for a rehearsal.
     pub disposable: Option<DisposableCluster>,
-    /// Look at every etcd cluster of the nodes, not only at the one that is meant: whoever is to be
-    /// replaced may be a member of either.
+    /// Whether to observe every etcd cluster on the nodes, because the member to replace may belong to
+    /// any of them.
     pub with_neighbours: bool,
-    /// Whether to wait for the login to a node although its etcd ports give no sign of life. A change to
-    /// the cluster does that, and a check does not.
+    /// Whether to wait for the login to a node whose etcd ports do not respond. A change to the cluster
+    /// does that, and a check does not.
     pub waits_for_silent_nodes: bool,
-    /// Where to name a node that is slow to accept the ssh connection.
+    /// Prints the name of a node that is slow to accept the ssh connection.
     pub progress: Option<Printer>,
 }
 
 /// An etcd user. `Debug` never shows the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// Name.
     pub name: String,
-    /// Password.
     pub password: String,
 }
 
@@ -109,11 +89,10 @@ impl std::fmt::Debug for Login {
 }
 
 impl Settings {
-    /// Merges flags, environment and the context's file.
+    /// Merges the flags, the environment and the context's file.
     ///
-    /// An explicit flag of any kind beats the environment of another kind: an exported
-    /// `ETCDCTL_ENDPOINTS` never wins over `--context prod`. A flag of etcd's own kind (such as
-    /// `--cacert`) keeps the rest of etcd's environment.
+    /// A kubectl, ssh or Docker flag disables etcd's connection variables, so an exported
+    /// `ETCDCTL_ENDPOINTS` never overrides `--context prod`. An etcd flag such as `--cacert` does not.
     pub fn merge(
         args: &AccessArgs,
         environment: &Environment,
@@ -213,13 +192,13 @@ impl Settings {
         self.ssh.iter().any(SshArg::is_pattern)
     }
 
-    /// Whether engines are named by a pattern, which stands for the nodes of the context.
+    /// Whether `--docker-host` has a pattern, which stands for the nodes of the context.
     pub(crate) fn has_docker_pattern(&self) -> bool {
         self.docker_hosts.iter().any(DockerHostArg::is_pattern)
     }
 
-    /// Whether it is the kubeconfig's context that leads to etcd on this way. What is named by its
-    /// endpoints or engines may be of another cluster than the context beside it.
+    /// Whether the kubeconfig context selects the cluster with this access method. Explicit endpoints
+    /// or engines may belong to another cluster.
     pub(crate) fn is_selected_by_context(&self, via: Via) -> bool {
         match via {
             Via::Endpoints => self.endpoints_origin == Origin::ContextFile,
@@ -233,7 +212,7 @@ impl Settings {
     }
 }
 
-/// The certificates that were found, overridden by those that the user gave.
+/// Overrides the certificates that were found with those that the user gave.
 pub(crate) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
     let mut tls = given.clone();
     tls.ca = tls.ca.or(found.ca);
@@ -244,8 +223,7 @@ pub(crate) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial
     tls
 }
 
-/// Whether a flag of kubectl's, ssh's or docker's kind was given: then etcd's environment is of another
-/// cluster.
+/// Whether a kubectl, ssh or Docker flag was given. etcd's variables then describe another cluster.
 fn other_kind_given(args: &AccessArgs) -> bool {
     args.kube.any_given()
         || !args.ssh.is_empty()
@@ -253,8 +231,8 @@ fn other_kind_given(args: &AccessArgs) -> bool {
         || args.docker.docker_context.is_some()
 }
 
-/// Whether the kubeconfig's current context is the cluster that is meant, hence the file of its
-/// settings counts: not where endpoints, an engine or this machine are named and no context is.
+/// Whether the kubeconfig context is the target, so that its settings file applies. It is not if the
+/// user named endpoints, an engine or a machine, and gave no kubectl flag.
 pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
     // A pattern stands for the nodes of the context.
     let names_engine = args.docker.docker_context.is_some()
@@ -265,7 +243,7 @@ pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
             .any(|host| !host.is_pattern());
     let forced = args.via().map(Via::from);
     let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
-    // Exported ones are not used where a flag names a way of another kind.
+    // Exported endpoints are ignored if a flag selects another access method.
     let counts = !other_kind_given(args) && matches!(forced, None | Some(Via::Endpoints));
     let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && counts;
     let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
@@ -297,7 +275,7 @@ fn duration(
     }
 }
 
-/// etcd's user, and the password where something gives it.
+/// Returns the etcd user, and the password if one was given.
 fn credentials<'a>(
     args: &'a AccessArgs,
     environment: &'a Environment,
@@ -313,8 +291,7 @@ fn credentials<'a>(
         Some((name, password)) => (name, Some(password)),
         None => (user, None),
     };
-    // The password goes with the user: one who is named by a flag has it from the environment,
-    // whatever other flags there are.
+    // `ETCDCTL_PASSWORD` applies to the user in `--user`, whatever other flags are given.
     let password = args.etcd.password.as_deref();
     let password = password.or(inline);
     Some((
@@ -323,7 +300,7 @@ fn credentials<'a>(
     ))
 }
 
-/// The user of whom nothing tells the password.
+/// Returns the etcd user if no password was given for it.
 pub(crate) fn user_without_password(
     args: &AccessArgs,
     environment: &Environment,

@@ -31,7 +31,7 @@ pub(crate) fn uses_endpoints(settings: &Settings, via: Via) -> bool {
         || via == Via::Ssh && (origin == Origin::Flag || origin == settings.ssh_origin)
 }
 
-/// A note that lists what the user named and this access method does not contact.
+/// Returns a note that lists what the user named and this access method does not contact.
 pub(crate) fn unused_note(settings: &Settings, via: Via) -> Option<String> {
     let mut unused = Vec::new();
     if !uses_endpoints(settings, via) {

@@ -9,12 +9,8 @@ use super::environment::Environment;
 use super::merge::user_without_password;
 use crate::access::args::AccessArgs;
 
-/// The flags with the password of etcd's user, which is asked for on the terminal where neither they
-/// nor the environment give it, as etcdctl does. Without a terminal they stay as they are, and what
-/// lacks is an error of [`super::settings`].
-///
-/// # Errors
-/// The terminal cannot be read.
+/// Prompts for the etcd user's password, as etcdctl does, if no flag or variable gives it. Without a
+/// terminal the flags are returned unchanged, and [`super::settings`] reports the missing password.
 pub fn with_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
     let mut args = args.clone();
     let terminal = Term::stderr();
@@ -22,7 +18,7 @@ pub fn with_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
     let environment = Environment::from_process();
     if let Some(user) = user_without_password(&args, &environment).filter(|_| can_ask) {
         let question = format!("Password of the etcd user {user}: ");
-        // It is read without an echo; the shell puts the terminal right after a Ctrl-C.
+        // This turns echo off. The shell restores it after Ctrl-C.
         let answer = terminal
             .write_str(&question)
             .and_then(|()| terminal.read_secure_line());

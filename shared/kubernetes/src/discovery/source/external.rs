@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::Pod;
 use super::node_service::control_plane;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
-/// The API server's own `--etcd-servers`, where they name other machines than its own: kubeadm with
-/// an external etcd, kubespray, charts.
+/// Finds etcd in the API server's `--etcd-servers`, unless they are loopback addresses. This covers
+/// kubeadm with an external etcd, kubespray and Helm charts.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut servers: Vec<Endpoint> = Vec::new();
     for server in objects.api_servers().flat_map(etcd_servers) {
@@ -45,7 +45,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     })
 }
 
-/// `--etcd-servers-overrides=/events#URL;URL`, as `--endpoints` takes them.
+/// Converts `--etcd-servers-overrides=/events#URL;URL` to a value for `--endpoints`.
 fn events_servers(objects: &ApiObjects) -> Option<String> {
     let pods = objects.api_servers().filter_map(|pod| pod.spec.as_ref());
     let containers = pods.flat_map(|spec| &spec.containers);
@@ -60,7 +60,7 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
     })
 }
 
-/// Each API server's node, with the members that it uses.
+/// Returns each API server's node, with the members that it uses.
 pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
     let describe = |pod: &Pod| diagnosis::model::ApiServer {
         node: pod
@@ -73,7 +73,7 @@ pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServ
     objects.api_servers().map(describe).collect()
 }
 
-/// The servers that an API server's pod names; the value may be one list or the flag repeated.
+/// Parses an API server's `--etcd-servers`, which can be a list and can be repeated.
 fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
     let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter());
     let words: Vec<&String> = containers

@@ -12,14 +12,14 @@ const MAIN_CLIENT_PORT: u16 = 4001;
 /// The optional clusters and their client ports (kops pkg/wellknownports).
 const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
 
-/// kops: etcd-manager pods, which run etcd as a child.
+/// Finds the etcd-manager pods of kops, which run etcd as a child process.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut pods = Vec::new();
     for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
         let Some(mut manager) = manager_pod(pod) else {
             continue;
         };
-        // The manager's own words are no flags of etcd.
+        // The container's arguments are those of etcd-manager, not of etcd.
         manager.process.config = EtcdConfig::default();
         pods.push(manager);
     }
@@ -43,7 +43,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     );
     found.endpoints = endpoints;
     if let Some(pod) = found.pods.first() {
-        // kops docs/operations/etcd_administration: its certificates name no node's address.
+        // The certificates contain no node address (kops docs/operations/etcd_administration).
         let note = format!(
             "etcdctl and the certificates are only in the etcd-manager pod; check etcd there: `kubectl -n \
              kube-system exec {} -- sh -c 'D=/rootfs/srv/kubernetes/kube-apiserver; [ -d $D ] || \
@@ -65,7 +65,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     Some(found)
 }
 
-/// etcd-manager's pod: its only container runs etcd.
+/// Interprets an etcd-manager pod, whose only container runs etcd.
 fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
     etcd_in(pod, pod.spec.as_ref()?.containers.first()?)
 }

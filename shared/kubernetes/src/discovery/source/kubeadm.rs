@@ -5,9 +5,9 @@ use etcd_api::config::in_target_cluster;
 
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
-/// kubeadm and kind: static pods in kube-system labelled `component=etcd`, whose flags say all
-/// (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 labels its own so, too; its flags are in
-/// a file, and it is asked first.
+/// Finds the static pods of kubeadm and kind, which have the label `component=etcd` and are configured
+/// by flags (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 uses the same label with a
+/// configuration file, so it must be checked first.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let all: Vec<EtcdPod> = objects
         .labelled("kube-system", "component", "etcd")
@@ -36,8 +36,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     Some(EtcdDeployment::from_pods(what, placement, pods, 2379))
 }
 
-/// Whether a pod is of the cluster's own etcd, and not of a second one (for events) on its node, whose
-/// manifest is mostly a copy, label and all.
+/// Whether a pod belongs to the main etcd. The manifest of a second etcd for events is usually a copy
+/// with the same label.
 fn is_main(pod: &EtcdPod, all: &[EtcdPod]) -> bool {
     let on_node: Vec<&EtcdPod> = all.iter().filter(|one| one.node == pod.node).collect();
     let configs: Vec<&EtcdConfig> = on_node.iter().map(|one| &one.process.config).collect();

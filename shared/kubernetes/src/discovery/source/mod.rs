@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per kind of place; each looks at the objects and says whether it is this one.
+//! Each module recognises one kind of etcd deployment in the API objects.
 
 pub(super) mod external;
 pub(super) mod kops;

@@ -7,8 +7,7 @@ use k8s_openapi::api::core::v1::Node;
 use crate::model::objects::node_label;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
-/// Nodes that say by label that they carry etcd: RKE1 (a container), k3s with embedded etcd (in its
-/// own process).
+/// Finds the nodes with the etcd role. RKE1 runs etcd there in a container, and k3s in its own process.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let nodes: Vec<&Node> = objects
         .nodes
@@ -44,12 +43,11 @@ fn annotation<'a>(node: &'a Node, name: &str) -> Option<&'a String> {
     node.metadata.annotations.as_ref()?.get(name)
 }
 
-/// Whether a node bears the etcd role.
 pub(crate) fn has_etcd_role(node: &Node) -> bool {
     node_label(node, "node-role.kubernetes.io/etcd").is_some_and(|value| value != "false")
 }
 
-/// The nodes with a control-plane role.
+/// Returns the nodes with a control-plane role.
 pub(crate) fn control_plane(objects: &ApiObjects) -> Vec<&Node> {
     const ROLES: [&str; 3] = ["control-plane", "master", "controlplane"];
     let has_role = |node: &&Node| {
@@ -61,7 +59,7 @@ pub(crate) fn control_plane(objects: &ApiObjects) -> Vec<&Node> {
     objects.nodes.iter().filter(has_role).collect()
 }
 
-/// etcd's usual client port on each of these nodes.
+/// Returns an endpoint with etcd's default client port for each node.
 pub(crate) fn endpoints_on(nodes: &[&Node]) -> Vec<Endpoint> {
     nodes
         .iter()

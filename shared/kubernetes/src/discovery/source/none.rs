@@ -4,7 +4,7 @@ use super::node_service::{control_plane, endpoints_on};
 use crate::model::objects::{kubelet_version, node_label};
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
-/// Marks of those who keep the control plane, and etcd with it, to themselves.
+/// How to recognise the providers that manage the control plane and give no access to etcd.
 const MANAGED: &[(Marker, &str)] = &[
     (Marker::Version("-eks-"), "Amazon EKS"),
     (Marker::Version("-gke."), "Google GKE"),
@@ -31,7 +31,7 @@ enum Marker {
     Label(&'static str),
 }
 
-/// The cloud provider that runs this cluster's control plane, if there is one.
+/// Returns the cloud provider that runs this cluster's control plane, if there is one.
 pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
     let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
         Marker::Version(part) => objects.any_version_contains(part),
@@ -43,8 +43,8 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
     control_plane(objects).is_empty().then_some(provider)
 }
 
-/// What is left: why there is none to see, as far as the objects tell it; else the control plane's
-/// nodes on etcd's usual port.
+/// The fallback. Explains why no etcd is visible, or else assumes that it runs on the default port of
+/// the control-plane nodes.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
     let nowhere = |what: String, note: String| {
@@ -71,7 +71,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         );
     }
     if objects.any_version_contains("+k3s") {
-        // Embedded etcd labels its nodes; without the label it is sqlite or an external store.
+        // With embedded etcd the nodes would have the etcd role.
         return nowhere(
             "k3s without embedded etcd".to_owned(),
             "this is k3s without the etcd role on any node: it uses sqlite, or the external \

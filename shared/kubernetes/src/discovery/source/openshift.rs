@@ -3,8 +3,8 @@
 use crate::model::objects::has_label;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
-/// OpenShift and OKD 4: static pods in openshift-etcd; guard, installer and pruner pods lie beside
-/// them (openshift/cluster-etcd-operator bindata/etcd/pod.yaml).
+/// Finds the static pods of OpenShift and OKD 4. Their namespace also has guard, installer and pruner
+/// pods (openshift/cluster-etcd-operator bindata/etcd/pod.yaml).
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let pods: Vec<_> = objects
         .pods

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use crate::model::objects::has_label;
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
-/// Who makes etcd pods, told by a label or annotation that its own pods bear.
+/// The label or annotation that identifies each controller of etcd pods.
 const CONTROLLERS: &[(&str, &str)] = &[
     // openshift/hypershift: the namespace of a hosted control plane.
     (
@@ -27,7 +27,8 @@ const CONTROLLERS: &[(&str, &str)] = &[
     ("helm.sh/chart", "a Helm chart"),
 ];
 
-/// Pods of a StatefulSet or an operator: hosted control planes keep the etcd of OTHER clusters so.
+/// Finds the pods of a StatefulSet or an operator. Hosted control planes run other clusters' etcd this
+/// way.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut groups: BTreeMap<(String, String), Vec<(&Pod, EtcdPod)>> = BTreeMap::new();
     for pod in objects.pods.iter().filter(|pod| !is_api_server(pod)) {

@@ -2,7 +2,7 @@
 
 use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
-/// RKE2: static pods labelled like kubeadm's, whose flags are in a file of the node
+/// Finds RKE2's static pods. They have kubeadm's labels, but their settings are in a file on the node
 /// (rancher/rke2 pkg/podexecutor; annotation `etcd.k3s.io/initial`).
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let pods: Vec<_> = objects

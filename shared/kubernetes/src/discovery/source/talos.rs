@@ -4,7 +4,7 @@ use super::node_service::{control_plane, endpoints_on};
 use crate::model::objects::os_image;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
-/// Talos: a service of the control-plane machines, no pod.
+/// Recognises Talos, which runs etcd as a service on the control-plane machines.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if !objects
         .nodes

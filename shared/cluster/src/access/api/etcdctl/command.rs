@@ -8,18 +8,16 @@ use etcd_api::Endpoint;
 /// How etcdctl is called in one pod.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Etcdctl {
-    /// Its client certificate files in the container: CA, certificate, key.
+    /// The paths of the CA, the client certificate and its key in the container.
     pub files: Option<[String; 3]>,
-    /// The container's environment: etcdctl refuses a flag that a variable says, too.
+    /// The container's environment. etcdctl rejects a flag whose variable is also set.
     pub environment: BTreeMap<String, String>,
-    /// Time allowed for a connection.
     pub dial_timeout: Duration,
-    /// Time allowed for a call.
     pub command_timeout: Duration,
 }
 
 impl Etcdctl {
-    /// The words of a command for one endpoint.
+    /// Builds the command line that runs `command` against one endpoint.
     pub fn command_line(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
         let mut command_line = vec!["etcdctl".to_owned()];
         let mut flag = |name: &str, value: String| {
@@ -42,9 +40,10 @@ impl Etcdctl {
     }
 }
 
-/// Whom the etcdctl of a pod asks whatever it is told: it refuses `--endpoints` where the variable is
-/// set. Another member's answer would be taken for a sign of life of this one. `own` is whether the
-/// endpoint is that of the pod itself, which its loopback leads to as well.
+/// Returns the pod's `ETCDCTL_ENDPOINTS` if it leads to a member other than `endpoint`.
+///
+/// etcdctl rejects `--endpoints` while that variable is set, so another member's response would be
+/// mistaken for this one's. `own` means that the endpoint is the pod's, so loopback also reaches it.
 pub fn conflicting_endpoints<'a>(
     environment: &'a BTreeMap<String, String>,
     endpoint: &Endpoint,

@@ -4,8 +4,7 @@ use diagnosis::model::{ProbeError, ProbeErrorKind};
 use etcd_api::EtcdError;
 use kubernetes::pods::ExecOutput;
 
-/// Why etcdctl got no answer, from what it wrote: its log lines have the cause, its last line the
-/// outcome.
+/// Classifies a failure of etcdctl. Its log lines give the cause, and its last line the outcome.
 pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     let text = output.stderr.as_str();
     let last = text
@@ -24,7 +23,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
             ),
         };
     }
-    // Longest first: a deadline is how etcdctl ends whatever the connection met.
+    // The deadline comes last, because etcdctl reports it after any connection error.
     let classes = [
         ("connection refused", ProbeErrorKind::Refused),
         ("no route to host", ProbeErrorKind::NoRoute),

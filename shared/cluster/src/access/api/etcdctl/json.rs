@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcdctl's JSON output into the types that the gRPC client returns.
+
 use diagnosis::model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// Whole numbers as etcdctl writes them: bare decimals (ids above 2^53 among them, which must not
-/// pass through a float), quoted where protobuf's own JSON is used. Absent is zero.
+/// An integer in etcdctl's JSON, which is quoted if protobuf's JSON encoding is used. Ids can exceed
+/// 2^53, so they must not pass through a float. A missing value is zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Integer(i128);
 
@@ -78,7 +80,7 @@ struct EndpointEntry<T> {
     value: T,
 }
 
-/// The entry of one endpoint in a list of several.
+/// Parses a list of results and returns the entry for one endpoint.
 fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
     let all: Vec<EndpointEntry<T>> = read(text)?;
     let alone = all.len() == 1;
@@ -103,7 +105,7 @@ pub fn is_healthy(text: &str, endpoint: &str) -> bool {
 }
 
 fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
-    // Some versions say a word before the JSON.
+    // Some versions print a message before the JSON.
     let from = text.find(['{', '[']).unwrap_or(0);
     let mut stream = serde_json::Deserializer::from_str(&text[from..]).into_iter::<T>();
     match stream.next() {
@@ -133,10 +135,7 @@ struct StatusJson {
     storage_version: String,
 }
 
-/// `endpoint status -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `endpoint status -w json`.
 pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
     let status: StatusJson = entry_for(text, endpoint)?;
     Ok(Status {
@@ -176,10 +175,7 @@ struct ListJson {
     members: Vec<MemberJson>,
 }
 
-/// `member list -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `member list -w json`.
 pub fn parse_member_list(text: &str) -> Result<(ResponseHeader, Vec<ListedMember>), String> {
     let list: ListJson = read(text)?;
     let members = list.members.into_iter().map(|member| ListedMember {
@@ -197,10 +193,7 @@ struct ReadJson {
     header: Header,
 }
 
-/// `get KEY -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `get KEY -w json`.
 pub fn parse_read(text: &str) -> Result<ReadProbe, String> {
     let answer: ReadJson = read(text)?;
     Ok(ReadProbe {
@@ -222,10 +215,7 @@ struct AlarmsJson {
     alarms: Option<Vec<AlarmJson>>,
 }
 
-/// `alarm list -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `alarm list -w json`.
 pub fn parse_alarms(text: &str) -> Result<Vec<Alarm>, String> {
     let answer: AlarmsJson = read(text)?;
     let alarms = answer.alarms.unwrap_or_default().into_iter();
@@ -251,10 +241,7 @@ struct HashJson {
     compact_revision: Integer,
 }
 
-/// `endpoint hashkv --rev REVISION -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `endpoint hashkv --rev REVISION -w json`.
 pub fn parse_hash_kv(text: &str, endpoint: &str, revision: i64) -> Result<HashKv, String> {
     let hash: HashJson = entry_for(text, endpoint)?;
     Ok(HashKv {
@@ -284,7 +271,7 @@ mod tests {
         assert!(!has_entry("", "a") && !is_healthy("null", "a"));
     }
 
-    // Ids above 2^53, as 3.4 and 3.5 write them; the same quoted.
+    // The ids exceed 2^53, and are unquoted as in 3.4 and 3.5.
     const LIST: &str = r#"{"header":{"cluster_id":14841639068965178418,"member_id":18446744073709551615,"raft_term":4},
         "members":[{"ID":18446744073709551615,"name":"a","peerURLs":["https://a:2380"],"clientURLs":["https://a:2379"]},
         {"ID":10276657743932975437,"peerURLs":["https://b:2380"],"isLearner":true}]}"#;

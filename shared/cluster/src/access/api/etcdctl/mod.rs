@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd through the etcdctl of its own pods: for images without a shell, from which no certificate
-//! comes out. The words and the reading of its JSON are pure.
+//! Queries etcd with the etcdctl in its pods. This works for images without a shell, from which no
+//! certificate can be read.
 
 mod command;
 mod failure;

@@ -19,10 +19,10 @@ use super::command::{Etcdctl, conflicting_endpoints};
 use super::failure::failure;
 use super::json;
 
-/// What the API server, the kubelet and the runtime take for an exec beside the program itself.
+/// The time that the API server, the kubelet and the runtime may add to a command's run time.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
-/// Asks members by the etcdctl of their own pods; one whose pod does not run, by another's.
+/// Queries each member with the etcdctl in its own pod, or in another pod if its own is not running.
 #[derive(Clone)]
 pub struct PodEtcdctl {
     target: Arc<KubeTarget>,
@@ -43,26 +43,21 @@ struct Batch {
     overview: OnceCell<(String, String)>,
     /// The revision, and `endpoint hashkv` at that revision.
     hashes: OnceCell<(i64, String)>,
-    /// The endpoints that have used the overview. A second look needs new answers.
+    /// The endpoints that have used the overview. A recheck needs new answers.
     served: Mutex<HashSet<String>>,
 }
 
 /// What etcdctl reports about one endpoint.
 pub struct EtcdctlAnswers {
-    /// Status.
     pub status: Probe<Status>,
-    /// A linearizable read.
     pub linearizable_read: Probe<ReadProbe>,
-    /// A serializable read.
     pub serializable_read: Probe<ReadProbe>,
-    /// The member list with its header.
     pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
-    /// Alarms.
     pub alarms: Probe<Vec<Alarm>>,
 }
 
 impl PodEtcdctl {
-    /// By the pods that run.
+    /// Uses only the pods that are running.
     pub fn new(
         target: Arc<KubeTarget>,
         pods: &[EtcdPod],
@@ -82,7 +77,7 @@ impl PodEtcdctl {
         }
     }
 
-    /// The same pods, without the answers that they have already given.
+    /// Returns a copy without the cached batch output.
     #[must_use]
     pub fn without_cache(&self) -> Self {
         Self {
@@ -108,12 +103,12 @@ impl PodEtcdctl {
         }
     }
 
-    /// Everything of one endpoint. The commands run at once.
+    /// Runs all queries for one endpoint concurrently.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.state(endpoint), list);
-        // One that answers the stricter read answers the other, too.
+        // A member that serves a linearizable read also serves a serializable one.
         let serializable_read = match &linearizable_read {
             Probe::Answered { value, took_ms } => Probe::Answered {
                 value: *value,
@@ -143,7 +138,7 @@ impl PodEtcdctl {
         }
     }
 
-    /// The status, a linearizable read and the alarms of one endpoint.
+    /// Queries the status, a linearizable read and the alarms of one endpoint.
     async fn state(
         &self,
         endpoint: &Endpoint,
@@ -176,7 +171,7 @@ impl PodEtcdctl {
         )
     }
 
-    /// The status from the batch, if the member also passed `endpoint health`, a linearizable read.
+    /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
     async fn healthy_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
         let is_first = self.batch.served.lock().ok()?.insert(name.to_owned());
@@ -194,7 +189,7 @@ impl PodEtcdctl {
         json::parse_status(statuses, name).ok().filter(|_| usable)
     }
 
-    /// The hash from the batch, which covers the members that were healthy in the overview.
+    /// Returns the hash from the batch, which covers the members that were healthy in the overview.
     async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
         let (_, health) = self.batch.overview.get()?;
         let mut endpoints = self.batch_endpoints();
@@ -224,7 +219,7 @@ impl PodEtcdctl {
         self.pods.iter().filter_map(first).collect()
     }
 
-    /// The output of a command for several endpoints, which is empty if it could not be run.
+    /// Runs a command for several endpoints. The output is empty if it could not be run.
     async fn run_batch(&self, endpoints: &[String], command: &[&str]) -> String {
         let mut pods = self.pods.iter();
         let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
@@ -244,7 +239,7 @@ impl PodEtcdctl {
         }
     }
 
-    /// HashKV of one endpoint at a revision.
+    /// Queries the HashKV of one endpoint at a revision.
     pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
         let name = endpoint.to_string();
         let began = Instant::now();
@@ -286,8 +281,8 @@ impl PodEtcdctl {
             files: pod.certificate_paths().into_iter().next(),
             environment: pod.environment.clone(),
             dial_timeout: self.dial_timeout,
-            // etcdctl tries until its deadline, also where nothing listens. One whose own pod does
-            // not run hardly answers.
+            // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
+            // running is unlikely to respond.
             command_timeout: if own {
                 self.command_timeout
             } else {
@@ -295,7 +290,7 @@ impl PodEtcdctl {
             },
         };
         match self.run(pod, &etcdctl.command_line(&name, command)).await {
-            // A node that is off, say: nothing is known of the member there.
+            // The node may be off, so the state of its member is unknown.
             Err(error) if is_kubelet_unreachable(&error) => {
                 Probe::failed(ProbeErrorKind::NoRoute, error.to_string())
             }
@@ -319,7 +314,7 @@ impl PodEtcdctl {
         exec(&self.target, &container, &command_line, deadline).await
     }
 
-    /// The pod at the endpoint's address, else any that runs.
+    /// Returns the pod at the endpoint's address, or else any running pod.
     fn pod_for(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
         let own = self
             .pods
@@ -329,7 +324,7 @@ impl PodEtcdctl {
     }
 }
 
-/// Whether the API server did not get through to the pod's kubelet.
+/// Whether the API server could not reach the pod's kubelet.
 fn is_kubelet_unreachable(error: &KubeError) -> bool {
     matches!(error, KubeError::TimedOut { .. })
         || matches!(error, KubeError::Answered { message, .. }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises etcd containers in Docker's JSON, and extracts their state and configuration.
+
 use diagnosis::model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 use etcd_api::config::certificate_paths;
 use jiff::Timestamp;
@@ -29,7 +31,7 @@ pub fn may_be_etcd(listed: &Value) -> bool {
     if program.rsplit('/').next() == Some("etcd") {
         return true;
     }
-    // A shell in front of etcd (`sh -c "exec etcd …"`) or an entrypoint script of a named container.
+    // etcd may be started by a shell (`sh -c "exec etcd …"`) or by an entrypoint script.
     let names = listed["Names"]
         .as_array()
         .into_iter()
@@ -52,7 +54,7 @@ pub(crate) fn is_proxy(command: &str) -> bool {
         .any(|pair| matches!(pair, ["grpc-proxy" | "gateway", "start"]))
 }
 
-/// etcd's configuration as a container's inspect gives it.
+/// Extracts etcd's configuration from a container's inspect data.
 pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
     let words = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
@@ -63,7 +65,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
     if command.is_empty() {
         command = words(&inspect["Args"]);
     }
-    // `sh -c "etcd --name …"`: the words are inside one argument.
+    // With `sh -c "etcd --name …"`, the flags are inside one argument.
     let inside: Vec<String> = command
         .iter()
         .flat_map(|word| {
@@ -81,7 +83,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
     )
 }
 
-/// One variable of a container's environment.
+/// Returns a variable from a container's environment.
 pub(crate) fn environment_value(inspect: &Value, name: &str) -> Option<String> {
     let list = inspect["Config"]["Env"].as_array()?;
     list.iter().filter_map(Value::as_str).find_map(|pair| {
@@ -91,7 +93,7 @@ pub(crate) fn environment_value(inspect: &Value, name: &str) -> Option<String> {
     })
 }
 
-/// A container's inspect as plain data; the log is added by the caller.
+/// Converts a container's inspect data to an observation. The caller adds the log.
 pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservation {
     let state = &inspect["State"];
     let flag = |name: &str| state[name].as_bool().unwrap_or(false);
@@ -151,7 +153,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
     }
 }
 
-/// Where in the container the client certificate files are, best first: (CA, certificate, key).
+/// Returns the candidate paths of a client's CA, certificate and key in the container, best first.
 pub fn client_certificate_paths(inspect: &Value, config: &EtcdConfig) -> Vec<[String; 3]> {
     certificate_paths(|name| environment_value(inspect, name), config)
 }

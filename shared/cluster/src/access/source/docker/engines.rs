@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Queries Docker engines for etcd containers, with their certificates and logs.
+
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -24,22 +26,19 @@ use crate::access::nodes::silent_hosts::SilentHosts;
 use crate::access::nodes::{SourceResult, client_certificate};
 use crate::access::settings::named::NamedNode;
 
-/// Lines of a container's log that the diagnosis reads: a crash loop's last life with its panic
-/// and the goroutine traces after it fit.
+/// Enough log lines for the last run of a crash loop, with its panic and goroutine traces.
 const LOG_LINES: u32 = 600;
 
 /// Once the client certificate is settled, how long the other engines may take to add their endpoints.
 const GRACE: Duration = Duration::from_millis(150);
 
-/// More than any certificate file is long.
+/// Larger than any certificate file.
 const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
 
-/// One engine to ask.
+/// A Docker engine to query, and its node if that is known.
 #[derive(Clone)]
 pub struct EngineTarget {
-    /// The node, where it is known.
     pub node: Option<String>,
-    /// The engine.
     pub engine: Engine,
     /// Whether the user named this engine, as opposed to a pattern or an ssh destination.
     pub(crate) is_named: bool,
@@ -56,17 +55,16 @@ impl EngineTarget {
     }
 }
 
-/// What the first look at a container tells, before its log is read.
+/// A container's etcd configuration, which is available before its log has been read.
 pub struct ContainerConfig {
-    /// etcd's configuration.
     pub config: EtcdConfig,
-    /// Client certificates out of the container.
+    /// The client certificates that were read from the container.
     pub tls: Option<TlsMaterial>,
 }
 
-/// Makes engines from `--docker-host` (patterns are expanded over `nodes`: name and address)
-/// and `--docker-context`. `connecting` is the time allowed for a connection, a login by ssh included;
-/// each call then has `deadline`.
+/// Creates the engines for `--docker-host` and `--docker-context`. Patterns are expanded for each name
+/// and address in `nodes`. `connect_timeout` includes an ssh login, and `deadline` applies to each
+/// call.
 pub fn targets(
     hosts: &[DockerHostArg],
     context: Option<&str>,
@@ -109,7 +107,7 @@ pub fn targets(
     let environment = Environment::from_process();
     let mut targets = Vec::new();
     for (node, options, is_named) in wanted {
-        // DOCKER_HOST and DOCKER_CONTEXT must not bend what was asked for by name.
+        // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
         let environment = Environment {
             docker_host: None,
             docker_context: None,
@@ -127,8 +125,7 @@ pub fn targets(
     Ok(targets)
 }
 
-/// The etcd containers of one engine, with their raw inspect objects; with a label (`key=value`) those
-/// that have it.
+/// Returns the inspect data of an engine's etcd containers, optionally filtered by a `key=value` label.
 async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Value>, EngineError> {
     let label = label.map(|label| ("label".to_owned(), label.to_owned()));
     let filter = ListFilter {
@@ -141,7 +138,7 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
         if let Some(id) = entry["Id"].as_str() {
             match engine.inspect_container(id).await {
                 Ok(inspect) => found.push(inspect),
-                // It went away between the two calls.
+                // The container was removed between the two calls.
                 Err(EngineError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -150,8 +147,8 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
     Ok(newest_of_each_member(found))
 }
 
-/// Of several containers of one member (one set aside by an earlier replacement, the dead lives
-/// that a kubelet keeps) the one that matters: a running one, else the newest.
+/// Keeps one container for each member: a running one, or else the newest. Earlier replacements and the
+/// kubelet both leave stopped containers behind.
 fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
     let rank = |inspect: &Value| {
         let process = process_from_inspect(inspect, "");
@@ -175,7 +172,7 @@ fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
                 .get("listen-client-urls")
                 .unwrap_or_default()
                 .to_owned(),
-            // What tells members apart may stand in a file: then its mounts tell them apart.
+            // If the settings are in a file, the mounts distinguish the members.
             match &config.config_file {
                 Some(file) => format!("{file} {}", inspect["Mounts"]),
                 None => String::new(),
@@ -188,7 +185,7 @@ fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
     found
 }
 
-/// The containers of the cluster that is meant, and the names of those of another one on the same nodes.
+/// Returns the containers of the target cluster, and the names of the others.
 fn split_by_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
     let configs: Vec<EtcdConfig> = found.iter().map(config_from_inspect).collect();
     let belong = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
@@ -203,25 +200,24 @@ fn split_by_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String
     (own, others)
 }
 
-/// How engines are asked.
+/// Options for finding etcd containers.
 #[derive(Clone)]
 pub struct DiscoveryOptions {
-    /// Fetch the client certificates out of the containers.
+    /// Whether to read client certificates from the containers.
     pub read_certificates: bool,
-    /// Time allowed for a connection.
     pub dial_timeout: Duration,
-    /// `key=value`: look only at containers that have this label.
+    /// Restricts the search to containers with this `key=value` label.
     pub label: Option<String>,
-    /// Client ports of the cluster that is meant, where they are known.
+    /// The client ports of the target cluster, if they are known.
     pub ports: Vec<u16>,
-    /// Keep what belongs to another cluster, too.
+    /// Whether to include the containers of other etcd clusters.
     pub with_neighbours: bool,
     /// The hosts that are not worth waiting for.
     pub silent: SilentHosts,
 }
 
-/// Asks every engine at once. First looks and full observations come through the two channels as
-/// they arrive; both close when every engine has answered or given up.
+/// Queries all engines concurrently, and sends each container's configuration and then its full
+/// observation. Both channels close when every engine has responded or timed out.
 pub fn spawn(
     targets: Vec<EngineTarget>,
     options: &DiscoveryOptions,
@@ -234,11 +230,11 @@ pub fn spawn(
         let processes = processes.clone();
         tokio::spawn(async move {
             let place = target.engine.host().to_owned();
-            // Connection and calls have their own bounds (see `targets`): a busy node takes its time, and
-            // what it knows is the cause that is looked for. A dead one does not hold up the report.
+            // A busy node gets the full timeouts of `targets`, because its log may show the cause of
+            // the failure. A silent node must not delay the report.
             let began = Instant::now();
             let found = etcd_containers(&target.engine, options.label.as_deref());
-            // A firewall may refuse etcd's port alone, and at once: ssh gets its time all the same.
+            // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
             let given_up =
                 async { tokio::join!(options.silent.wait_until_silent(&place), minimum_wait) };
@@ -288,8 +284,8 @@ pub fn spawn(
 }
 
 /// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
-/// After the first certificate, the other engines get `patience` to confirm it. Every engine has
-/// deadlines of its own, so without any look this ends when the last of them has given up.
+/// After the first certificate, the other engines get `confirm_timeout` to confirm it. If no container
+/// is found, this returns when the last engine has finished or timed out.
 pub async fn collect_endpoints(
     config_channel: &mut mpsc::UnboundedReceiver<ContainerConfig>,
     confirm_timeout: Duration,
@@ -347,7 +343,7 @@ async fn observe_container(
     let ((), log) = tokio::join!(
         async {
             let tls = certificates.await;
-            // Sent before the log is there: the members can be asked meanwhile.
+            // The members can be probed while the log is still being read.
             let _ = config_channel.send(ContainerConfig {
                 config: process.config.clone(),
                 tls,
@@ -359,8 +355,8 @@ async fn observe_container(
     let _ = processes.send(SourceResult::Found(process));
 }
 
-/// The settings that stand in a `--config-file`, where there is one and it can be read: with it etcd
-/// reads neither its other flags nor its environment.
+/// Returns the settings in `--config-file` if it can be read, because etcd then ignores its other flags
+/// and its environment.
 async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
     let Some(path) = config.config_file.clone() else {
         return config;
@@ -371,13 +367,13 @@ async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfi
     }
 }
 
-/// A small text file of a container, running or not; links are followed a few steps.
+/// Reads a small text file from a running or stopped container.
 async fn read_text(engine: &Engine, container: &str, path: &str) -> Option<String> {
     let pem = read_pem(engine, container, path).await?;
     String::from_utf8(pem.text).ok()
 }
 
-/// The end of a container's log as plain lines.
+/// Reads the end of a container's log.
 async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
     let began = std::time::Instant::now();
     match engine.logs_tail(id, LOG_LINES, None).await {
@@ -392,7 +388,7 @@ async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
     }
 }
 
-/// The first complete set of client certificate files that the container holds.
+/// Reads the first complete set of client certificate files in the container.
 async fn read_client_certificate(
     engine: &Engine,
     id: &str,
@@ -419,7 +415,7 @@ async fn read_client_certificate(
 
 async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
     let mut path = path.to_owned();
-    // A link (Kubernetes' projected files, `current.pem`) is followed a few steps.
+    // Follow a few symbolic links, as used by projected volumes and `current.pem`.
     for _ in 0..4 {
         let entries = engine
             .read_archive(id, &path, CERTIFICATE_LIMIT_BYTES)

@@ -54,7 +54,7 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
     service(machine, known.or(running).or(debian).or(rpm)).await
 }
 
-/// Completes what files or processes showed with the unit that runs it, or finds a unit by itself.
+/// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
 async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<Installation> {
     let units = EtcdService::candidates(machine).await;
     let loaded = join_all(units.iter().map(|unit| EtcdService::load(machine, unit))).await;
@@ -307,7 +307,8 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
     [ca, &format!("{pair}.crt"), &format!("{pair}.key")].map(|name| format!("{directory}/{name}"))
 }
 
-/// The first candidate whose key exists, or else the last, so that the error names a configured file.
+/// Returns the first candidate whose key exists, or else the last, so that an error names a configured
+/// file.
 async fn certificates(
     machine: &dyn Machine,
     root: &str,
@@ -329,7 +330,7 @@ fn variable(environment: &[String], name: &str) -> Option<String> {
     pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
 }
 
-/// The `NAME=value` lines of a file, without comments and quotes.
+/// Reads the `NAME=value` lines of a file, without comments and quotes.
 async fn read_assignments(machine: &dyn Machine, file: &str) -> Vec<String> {
     let text = machine.read_text(file).await.unwrap_or_default();
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);

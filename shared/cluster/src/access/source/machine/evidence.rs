@@ -20,7 +20,7 @@ use crate::access::source::docker::container::{may_be_etcd, process_from_inspect
 
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
-/// The processes of this installation, running or not. Those of other clusters are left out.
+/// Observes the running or stopped processes of this installation, without those of other clusters.
 pub async fn processes(
     machine: &dyn Machine,
     installation: &Installation,
@@ -92,7 +92,7 @@ pub async fn processes(
         own.id = Some(server.pid.to_string());
         found.push(own);
     }
-    // It is down, about to be restarted, or embedded in k3s.
+    // etcd is down, about to be restarted, or embedded in k3s.
     if running.is_empty()
         && let Some(mut service) = service
     {
@@ -138,7 +138,7 @@ async fn journal_only(
     ))
 }
 
-/// The installation's systemd unit, with its journal.
+/// Observes the installation's systemd unit, with its journal.
 async fn service(machine: &dyn Machine, installation: &Installation) -> Option<ProcessObservation> {
     let names = [installation.unit.as_deref()?];
     let (units, log) = tokio::join!(Unit::list(machine, &names), journal_tail(machine, names[0]));
@@ -153,7 +153,7 @@ async fn service(machine: &dyn Machine, installation: &Installation) -> Option<P
     })
 }
 
-/// Why health must not advise starting a stopped unit.
+/// Returns the reason why a stopped unit must not be started, if there is one.
 async fn start_hazard(
     machine: &dyn Machine,
     installation: &Installation,
@@ -182,8 +182,8 @@ async fn start_hazard(
     )
 }
 
-/// An etcd container as Docker last stored it (moby, container/container.go). Whether it still
-/// runs is taken from the process list.
+/// Reads an etcd container from Docker's files (moby, container/container.go). The process list shows
+/// whether it still runs.
 async fn container(
     machine: &dyn Machine,
     id: &str,

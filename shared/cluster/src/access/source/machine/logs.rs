@@ -24,7 +24,7 @@ pub struct PodLog {
     pub modified: Timestamp,
 }
 
-/// The logs of the etcd pod that wrote last, oldest first. The kubelet names them
+/// Lists the logs of the etcd pod that wrote last, oldest first. The kubelet names them
 /// `NAMESPACE_POD_UID/CONTAINER/RUN.log` (kubernetes, pkg/kubelet/kuberuntime/helpers.go).
 pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     let mut pods = Vec::new();
@@ -61,7 +61,7 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     pods.into_iter().max_by_key(last_write).unwrap_or_default()
 }
 
-/// The last lines of a file, in the format that the container runtime wrote.
+/// Reads the last lines of a file, in the format that the container runtime wrote.
 pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
     let offset = machine
         .metadata(path)
@@ -81,9 +81,9 @@ pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
     })
 }
 
-/// The last lines of a unit's journal, with journald's times: etcd 3.4 omits its own under systemd.
+/// Reads the end of a unit's journal with its timestamps, because etcd 3.4 omits its own under systemd.
 pub(super) async fn journal_tail(machine: &dyn Machine, unit: &str) -> Option<LogTail> {
-    // sd_booted(3).
+    // This is how sd_booted(3) detects systemd.
     machine.metadata("/run/systemd/system").await.ok()?;
     let command = [
         "journalctl",

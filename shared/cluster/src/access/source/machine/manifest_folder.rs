@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the etcd manifests in the kubelet's static pod directory.
+
 use diagnosis::model::{EtcdConfig, ManifestFile, ManifestFolder};
 use futures_util::future::join_all;
 use kubernetes::{etcd_pod, pod_from_yaml};
 use machine::Machine;
 
-/// etcd's configuration in a static pod manifest.
+/// Extracts etcd's configuration from a static pod manifest.
 pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
     etcd_pod(&pod_from_yaml(text)?).map(|pod| pod.process.config)
 }
 
-/// What one file of a static pod folder is to the kubelet; nothing where it does not concern etcd
-/// or the kubelet passes it over.
+/// Parses a file in the static pod directory. Returns `None` if it is unrelated to etcd or the kubelet
+/// ignores it.
 fn parse(name: &str, text: &str) -> Option<ManifestFile> {
-    // k8s pkg/kubelet/config/file_linux.go: every file that does not begin with a dot.
+    // The kubelet skips only hidden files (kubernetes pkg/kubelet/config/file_linux.go).
     if name.starts_with('.') {
         return None;
     }
@@ -28,7 +30,7 @@ fn parse(name: &str, text: &str) -> Option<ManifestFile> {
         return None;
     }
     let problem = match base::yaml::parse(text) {
-        // A backup's pod, say, is nobody's business; kubeadm's own file must be etcd's.
+        // Other files may define other pods, such as a backup, but etcd.yaml must define etcd.
         Ok(value) if name != "etcd.yaml" && is_pod(&value) => return None,
         Ok(value) if value.is_null() => "it is empty".to_owned(),
         Ok(_) => "it does not define a pod with an etcd container".to_owned(),

@@ -20,7 +20,7 @@ pub struct RunningServer {
     pub(super) environment: Vec<String>,
 }
 
-/// The etcd servers among the machine's processes.
+/// Lists the etcd servers among the machine's processes.
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
     let ids = machine.process_ids(&["etcd"]).await?;
     let servers = join_all(ids.into_iter().map(|pid| server(machine, pid))).await;

@@ -47,7 +47,7 @@ struct SshTarget {
     address: Option<String>,
 }
 
-/// What the discovery works with.
+/// The inputs of a discovery over ssh.
 pub struct SshDiscovery<'a> {
     pub settings: &'a Settings,
     /// The certificates that the user gave.
@@ -180,7 +180,8 @@ impl SshDiscovery<'_> {
         (visit.survey, visit.node.installation) = (Some(survey), installation);
     }
 
-    /// The members' nodes that were not named. They get the user and port of the first that was.
+    /// Returns the members' nodes that were not named, with the user and port of the first reached
+    /// node.
     async fn other_nodes(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
         let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Ok(Vec::new());
@@ -217,7 +218,7 @@ impl SshDiscovery<'_> {
         targets.collect()
     }
 
-    /// The members' names and peer addresses. A name is empty if it is not known.
+    /// Returns the members' names and peer addresses. An unknown name is empty.
     async fn peers(&self, visits: &[NodeVisit], first: &NodeVisit) -> Vec<(String, String)> {
         let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
         let configured: BTreeSet<Endpoint> = surveys.flat_map(|s| s.endpoints.clone()).collect();
@@ -238,7 +239,7 @@ impl SshDiscovery<'_> {
         members
     }
 
-    /// The first member list with more than one entry: a member that was restarted without its
+    /// Returns the first member list with more than one entry. A member that was restarted without its
     /// data lists only itself.
     async fn member_list(
         &self,
@@ -282,7 +283,7 @@ impl SshDiscovery<'_> {
     }
 }
 
-/// The certificates to use for all members, with those that the user gave in place of the nodes'.
+/// Chooses the certificates for all members. Those that the user gave override those of the nodes.
 pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMaterial, ShownError> {
     let results = || {
         visits
@@ -389,7 +390,7 @@ fn nodes_of(visits: &[NodeVisit]) -> Vec<DiscoveredNode> {
     visits.iter().map(|visit| visit.node.clone()).collect()
 }
 
-/// The plain destinations, and a pattern's for every known node that has none of its own.
+/// Returns the explicit destinations, and expands a pattern for each remaining known node.
 fn targets(args: &[SshArg], known: &[(String, String)]) -> Result<Vec<SshTarget>, String> {
     let mut targets: Vec<SshTarget> = Vec::new();
     for arg in args.iter().filter(|arg| !arg.is_pattern()) {

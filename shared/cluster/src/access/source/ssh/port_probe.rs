@@ -20,7 +20,7 @@ use crate::access::settings::Settings;
 /// A machine, and the client and peer endpoint of its own member.
 type ReachedNode = (Arc<dyn Machine>, Vec<Endpoint>);
 
-/// The first node that was reached.
+/// Dials other machines from the first node that was reached.
 #[derive(Default)]
 pub(super) struct PortProbe(watch::Sender<Option<ReachedNode>>);
 
