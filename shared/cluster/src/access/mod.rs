@@ -6,7 +6,7 @@
 
 pub mod api;
 pub mod args;
-mod nodes;
+pub(crate) mod nodes;
 mod open;
 mod settings;
 mod source;

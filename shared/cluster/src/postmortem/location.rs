@@ -11,8 +11,8 @@ use machine::Machine;
 use serde_json::Value;
 
 use super::candidate::Candidate;
-use super::mounts::{host_path, mounts};
 use crate::access::DiscoveredNodes;
+use crate::access::nodes::mounts::{host_path, mounts};
 
 /// A WAL segment names its member within this many bytes.
 const WAL_HEAD_BYTES: u64 = 4096;

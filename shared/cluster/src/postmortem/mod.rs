@@ -7,7 +7,6 @@ mod candidate;
 mod copy;
 mod evidence;
 mod location;
-mod mounts;
 mod read;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

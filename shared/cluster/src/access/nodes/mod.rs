@@ -6,6 +6,7 @@ mod arrival;
 pub mod client_certificate;
 mod discovered;
 mod installation;
+pub mod mounts;
 pub mod silent_hosts;
 
 pub use arrival::SourceResult;
