@@ -16,16 +16,15 @@ use crate::access::nodes::mounts::{host_path, mounts};
 
 /// A WAL segment names its member within this many bytes.
 const WAL_HEAD_BYTES: u64 = 4096;
-/// Where an engine of this machine keeps what it knows of a container.
+/// Where Docker stores the configuration of its containers.
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
 /// Where a member's files can be read.
 pub(super) enum DataLocation {
     /// On this machine.
     Local {
-        /// The data dir.
         data_dir: PathBuf,
-        /// `--wal-dir`, where etcd was given one.
+        /// The value of `--wal-dir`, if it is set.
         wal_dir: Option<PathBuf>,
     },
     /// On a node that is reached over ssh.
@@ -34,18 +33,16 @@ pub(super) enum DataLocation {
         wal: String,
         data_dir: String,
     },
-    /// In a container, by its engine.
+    /// In a container that is reached through its Docker engine.
     Container {
-        /// The engine.
         engine: Engine,
-        /// The container's id.
         id: String,
-        /// The data dir as the container sees it.
+        /// The path inside the container.
         data_dir: String,
     },
 }
 
-/// Finds the files of a member; `None` where nobody tells a way.
+/// Locates a member's files. Returns `None` if they cannot be reached.
 pub(super) async fn find(
     candidate: &Candidate,
     nodes: &DiscoveredNodes,
@@ -110,7 +107,7 @@ fn absolute(process: &ProcessObservation, flag: &str) -> Option<String> {
     path.starts_with('/').then(|| path.to_owned())
 }
 
-/// A container's definition, from Docker's files if the engine does not answer.
+/// Reads a container's definition, from Docker's files if the engine does not answer.
 async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
     if let Some(engine) = machine.docker_engine().await
         && let Ok(container) = engine
@@ -126,7 +123,7 @@ async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
     serde_json::from_str(&stored.ok()?).ok()
 }
 
-/// The id of the member that wrote the WAL in this directory.
+/// Reads the id of the member that wrote the WAL in this directory.
 async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
     let names = machine.list(directory).await.ok()?;
     let segment = names.iter().find(|name| name.ends_with(".wal"))?;
@@ -147,7 +144,7 @@ fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<D
 }
 
 impl DataLocation {
-    /// Whether the log that lies there is this member's own.
+    /// Whether the WAL at this location belongs to the candidate.
     fn is_of(&self, candidate: &Candidate) -> bool {
         let Self::Local { .. } = self else {
             return true;
@@ -156,7 +153,7 @@ impl DataLocation {
         own.is_some() && self.member() == own
     }
 
-    /// The id of the member whose log lies there, as far as it can be read.
+    /// Reads the member id from a local WAL.
     fn member(&self) -> Option<u64> {
         let Self::Local { data_dir, wal_dir } = self else {
             return None;
@@ -167,7 +164,7 @@ impl DataLocation {
     }
 }
 
-/// The engine that showed the process: by the context that was named, else by its address.
+/// Returns the engine that reported the process, from the named context or else from its address.
 fn engine(
     process: &ProcessObservation,
     docker_context: Option<&str>,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The files of a member that died of them: where they can be reached, they are read, and the page
-//! that is broken and the objects that are lost stand beside the log's own word.
+//! Checks a crashed member's data files if they are reachable, and adds the damaged pages and lost
+//! objects to the finding from its log.
 
 mod candidate;
 mod copy;

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// The mounts of a container: `Mounts` of the engine's answer, or `MountPoints` of the file that
-/// the engine keeps (moby container/container.go).
+/// Returns a container's mounts: `Mounts` in inspect data, or `MountPoints` in Docker's stored
+/// configuration (moby container/container.go).
 pub(crate) fn mounts(container: &Value) -> Vec<&Value> {
     let answered = container["Mounts"].as_array().into_iter().flatten();
     let stored = container["MountPoints"].as_object().into_iter().flatten();
     answered.chain(stored.map(|(_, mount)| mount)).collect()
 }
 
-/// Where `path` of the container lies on its node; `None` in the container's own layer.
+/// Maps a container path to its path on the node. Returns `None` if it is not in a mount.
 pub(crate) fn host_path(mounts: &[&Value], path: &str) -> Option<String> {
     let covering = mounts.iter().filter_map(|mount| {
         let rest = Path::new(path)

@@ -16,7 +16,7 @@ use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
 
-/// Everything that one machine shows of etcd.
+/// Everything that was found about etcd on one machine.
 pub struct Survey {
     /// The given certificates, completed from the machine.
     pub tls: Result<TlsMaterial, ShownError>,
