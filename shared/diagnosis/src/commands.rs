@@ -12,6 +12,7 @@ use crate::model::{
     ProcessState, Via,
 };
 use crate::releases::ETCDCTL_API_VARIABLE;
+use crate::script::bracketed;
 
 /// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
 /// it is a fatal error (pkg/flags/flag.go, verifyEnv): another value of the variable is none.
@@ -54,6 +55,12 @@ impl Commands<'_> {
 
     pub fn defrag_command(&self) -> String {
         self.ours("kubectl etcd-replace defrag")
+    }
+
+    /// The etcdctl in a pod cannot send a snapshot, so that access method is not kept.
+    pub(crate) fn snapshot_command(&self) -> String {
+        self.ours("kubectl etcd-replace snapshot")
+            .replace(" --via api-exec", "")
     }
 
     /// The next health check. It uses ssh if the access in use showed no process, because repeating
@@ -99,11 +106,8 @@ impl Commands<'_> {
         };
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
         let known = processes.find(|process| process.node.as_deref() == Some(node));
-        let host = quote(
-            known
-                .and_then(|process| self.ssh_host(process))
-                .unwrap_or(node),
-        );
+        let known = known.and_then(|process| self.ssh_host(process));
+        let host = quote(&known.map_or_else(|| self.login_at(node), str::to_owned));
         // The remote shell removes one level of quoting.
         if command.contains(['\'', '$']) {
             return format!("ssh {host} sudo {}", quote(command));
@@ -113,16 +117,39 @@ impl Commands<'_> {
 
     /// A command that runs as root on a member's machine, however that member was found.
     pub(crate) fn on_member(&self, member: &MemberObservation, command: &str) -> String {
-        let process = member.process.as_ref();
-        if self.0.access.via == Via::Local && process.is_some() {
-            return format!("sudo {command}");
+        let node = member.node.as_ref().map(|node| node.name.as_str());
+        let host = node.or_else(|| crate::view::host(member.endpoint.as_ref()?));
+        self.on_member_at(member, host.unwrap_or(&member.label), command)
+    }
+
+    /// The same, with the `host` to use if the check did not log in to that machine.
+    pub(crate) fn on_member_at(
+        &self,
+        member: &MemberObservation,
+        host: &str,
+        command: &str,
+    ) -> String {
+        match &member.process {
+            Some(_) if self.0.access.via == Via::Local => format!("sudo {command}"),
+            Some(process) if process.seen_on.starts_with("ssh://") => {
+                ssh(&process.seen_on, command)
+            }
+            _ => ssh(&self.login_at(host), command),
         }
-        let login = process.map(|p| p.seen_on.as_str());
-        let destination = login
-            .filter(|login| login.starts_with("ssh://"))
-            .or_else(|| Some(&member.node.as_ref()?.name))
-            .or_else(|| crate::view::host(member.endpoint.as_ref()?));
-        ssh(destination.unwrap_or(&member.label), command)
+    }
+
+    /// Returns the ssh destination of `host`, with the user and port that reached another node.
+    fn login_at(&self, host: &str) -> String {
+        let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
+        let other = processes.find_map(|it| self.ssh_host(it)?.strip_prefix("ssh://"));
+        let Some(other) = other.filter(|_| !host.starts_with("ssh://")) else {
+            return host.to_owned();
+        };
+        let user = other.rfind('@').map_or("", |end| &other[..=end]);
+        match other.rsplit_once(':').map(|(_, port)| port.parse::<u16>()) {
+            Some(Ok(port)) => format!("ssh://{user}{}:{port}", bracketed(host)),
+            _ => format!("{user}{host}"),
+        }
     }
 
     /// The destination, if the process was found with `--ssh`.

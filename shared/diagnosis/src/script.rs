@@ -2,6 +2,8 @@
 
 //! Combines commands so that they are safe to paste together.
 
+use base::shell::quote;
+
 /// Joins commands into one, with a line for each. A shell reads all of it before it runs the first
 /// command, and stops at the first that fails. No command may contain a bare `;` or `||`.
 pub fn chain(commands: impl IntoIterator<Item = String>) -> String {
@@ -15,5 +17,23 @@ pub fn indented(command: &str, column: usize) -> String {
 
 /// Formats one step of a numbered list.
 pub fn step(text: &str, commands: impl IntoIterator<Item = String>) -> String {
-    format!("{text}\n     {}", Vec::from_iter(commands).join("\n     "))
+    format!("{text}\n     {}", indented(&chain(commands), 5))
+}
+
+/// Like [`chain`], for a list that can be empty.
+pub(crate) fn chain_if_any(commands: Vec<String>) -> Option<String> {
+    (!commands.is_empty()).then(|| chain(commands))
+}
+
+/// Returns one command that runs `lines` and stops at the first that fails.
+pub(crate) fn bash(lines: &[String]) -> String {
+    format!("bash -ec {}", quote(&lines.join("; ")))
+}
+
+/// Formats a host for use in a URL.
+pub(crate) fn bracketed(host: &str) -> String {
+    match host.contains(':') {
+        true => format!("[{host}]"),
+        false => host.to_owned(),
+    }
 }

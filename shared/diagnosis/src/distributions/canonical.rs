@@ -6,6 +6,7 @@ use base::shell::{join, quote};
 
 use super::{MemberProcedures, Procedures, Repair};
 use crate::model::{ListedMember, Remedy};
+use crate::script::chain;
 
 pub(super) struct Canonical;
 
@@ -44,13 +45,22 @@ impl MemberProcedures for Canonical {
         let commands = [
             broken.ssh("snap stop --disable k8s.etcd"),
             repair.candidate.etcdctl(&format!("member remove {id}")),
-            broken.ssh(&format!("mv {data} {data}.{suffix}")),
-            broken.ssh(&format!("sed -i.{suffix} -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}")),
-            format!("printf '%s\\n' {} --initial-cluster-state=existing | {}", quote(&cluster), broken.ssh(&format!("tee -a {arguments}"))),
-            repair.candidate.etcdctl(&join(["member", "add", name, "--peer-urls", &peer_urls.join(",")])),
+            broken.ssh(&format!("mv -T {data} {data}.{suffix}")),
+            broken.ssh(&format!(
+                "sed -i.{suffix} -e {} -e '1i --initial-cluster-state=existing' \
+                 -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}",
+                quote(&format!("1i {cluster}"))
+            )),
+            repair.candidate.etcdctl(&join([
+                "member",
+                "add",
+                name,
+                "--peer-urls",
+                &peer_urls.join(","),
+            ])),
             broken.ssh("snap start --enable k8s.etcd"),
         ];
-        Remedy::new(text, commands)
+        Remedy::new(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &Repair<'_>) -> Remedy {

@@ -6,6 +6,7 @@ use base::shell::quote;
 
 use super::{MemberProcedures, Procedures, Repair};
 use crate::model::Remedy;
+use crate::script::{bash, chain};
 
 pub(super) struct K0s;
 
@@ -41,26 +42,33 @@ impl MemberProcedures for K0s {
             ..
         } = repair;
         let text = format!(
-            "k0s manages this member. First make sure that k0scontroller.service on {} has `--token-file`, \
-         and use that path for TOKEN_FILE below. Without a valid token, k0s creates a new, empty \
-         cluster. Then take a backup and run these commands.",
+            "k0s manages this member. Take a backup and run these commands. They stop before any \
+             change unless k0scontroller.service on {} has `--token-file`, because k0s creates a \
+             new, empty cluster without a valid token.",
             broken.node
         );
+        let save_token = [
+            r#"f=$(systemctl show -p ExecStart k0scontroller | grep -oP "token-file[= ]\K/\S+")"#,
+            r#"umask 077; cat > "$f.new"; test -s "$f.new"; mv "$f.new" "$f""#,
+        ];
         let commands = [
             format!(
                 "{} | {}",
                 peer.ssh("k0s token create --role=controller --expiry=1h"),
-                broken.ssh("install -m 600 /dev/stdin TOKEN_FILE")
+                broken.ssh(&bash(&save_token.map(str::to_owned)))
             ),
-            broken.ssh("k0s stop"),
+            // `k0s stop` fails if the service has already stopped.
+            broken.ssh("systemctl stop k0scontroller"),
             peer.ssh(&format!(
                 "k0s etcd leave --peer-address {}",
                 quote(broken.address)
             )),
-            broken.ssh(&format!("mv /var/lib/k0s/etcd /var/lib/k0s/etcd.{suffix}")),
+            broken.ssh(&format!(
+                "mv -T /var/lib/k0s/etcd /var/lib/k0s/etcd.{suffix}"
+            )),
             broken.ssh("k0s start"),
         ];
-        Remedy::new(text, commands)
+        Remedy::new(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &Repair<'_>) -> Remedy {

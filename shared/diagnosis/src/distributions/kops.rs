@@ -20,7 +20,7 @@ impl Procedures for Kops {
 
     fn recovery(&self) -> Option<Remedy> {
         Some(Remedy::new(
-            "restore one of etcd-manager's backups",
+            "restore one of etcd-manager's backups, and then restart etcd-manager on every control-plane node",
             ["etcd-manager-ctl --backup-store=STORE restore-backup NAME".to_owned()],
         ))
     }

@@ -2,15 +2,16 @@
 
 //! kubeadm, which runs etcd and the control plane as static pods.
 
+use base::shell::quote;
+
 use super::{Procedures, Vacancy};
 use crate::model::{CertificateRole, Remedy};
 use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
-use crate::script::step;
-use crate::view::{ClusterView, MemberView};
+use crate::script::{bracketed, step};
+use crate::view::{ClusterView, MemberView, host};
 
-/// The restart of the static pods that embed their credentials. Deleting a mirror pod restarts nothing,
-/// and not every node has crictl.
-const RESTART_CONTROLLERS: &str = "pkill -f '^kube-(controller-manager|scheduler) '";
+const DIRECTORY: &str = "/etc/kubernetes";
+const CONTROLLERS: &str = "kube-controller-manager|kube-scheduler";
 
 pub(super) struct Kubeadm;
 
@@ -44,26 +45,38 @@ impl Procedures for Kubeadm {
     fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
         let mut files = due.iter().flat_map(|(_, files)| files);
         if files.any(|file| file.signing.is_none()) {
-            return Remedy {
-                text:
-                    "The CA's key is not on every node. Run `kubeadm certs generate-csr` on each \
-                       one, have the requests signed by your CA, and restart the control plane."
-                        .to_owned(),
-                commands: Vec::new(),
-                ..Remedy::default()
+            let can_sign = |(member, files): &Due<'_, '_>| {
+                files.iter().all(|file| view.can_reissue(member, file))
             };
+            if due.iter().all(can_sign) {
+                let mut remedy = view.renew_with_openssl(due);
+                remedy.text += " The other certificates of the control plane are not renewed.";
+                return remedy;
+            }
+            let text = "The CA's key was not found on the nodes. Have your CA issue the certificates \
+                        again with the same names, and restart the control plane.";
+            return Remedy::new(text, []);
         }
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
-        let renew = [backup(view), "kubeadm certs renew all".to_owned()];
+        let renew = [
+            view.keep_copy(DIRECTORY),
+            "kubeadm certs renew all".to_owned(),
+        ];
         commands.extend(due.iter().map(|(member, _)| view.script(member, &renew)));
         // etcd reads its certificate at every handshake, but its CA only at startup.
         let etcd = if has_ca(due) { "etcd|" } else { "" };
-        let restart =
-            format!("pkill -f '^({etcd}kube-apiserver|kube-controller-manager|kube-scheduler) '");
-        let restart = |(member, _): &Due<'_, '_>| view.commands().on_member(member.seen, &restart);
-        commands.extend(due.iter().map(restart));
+        let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
+        members.sort_by_key(|member| member.health.is_healthy());
+        for member in members {
+            let mut script = vec![restart(&format!("{etcd}kube-apiserver|{CONTROLLERS}"))];
+            if member.health.is_healthy() {
+                script.extend(wait_for_api_server(member));
+            }
+            commands.push(view.script(member, &script));
+        }
         commands.extend(view.save_kubeconfig(due, "cat /etc/kubernetes/admin.conf"));
-        let mut text = "Renew on every node, then restart the control plane pods".to_owned();
+        let mut text =
+            "These commands renew on every node, then restart the control plane pods".to_owned();
         text += match view.quorum_holds() {
             true => " one node at a time, and wait for each API server to return.",
             false => ".",
@@ -72,28 +85,30 @@ impl Procedures for Kubeadm {
             true => " The Kubernetes CA is usually as old as etcd's, and is not renewed here.",
             false => " etcd uses the new files without a restart.",
         };
-        Remedy {
-            text: format!("{text} {NEW_KUBECONFIG}"),
-            commands,
-            ..Remedy::default()
-        }
+        Remedy::new(format!("{text} {NEW_KUBECONFIG}"), commands)
     }
 
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
         member: &MemberView<'_>,
-        script: &str,
-        files: &str,
+        files: &[String],
+        edit: String,
     ) -> Vec<String> {
-        let on_node = |command: &str| view.commands().on_member(member.seen, command);
         // The kubelet would start a copy in its manifest directory as a second pod.
+        let outside = files
+            .iter()
+            .map(String::as_str)
+            .filter(|it| !it.starts_with(DIRECTORY));
+        let copies = Vec::from_iter(outside.chain([DIRECTORY]).map(|it| view.keep_copy(it)));
+        let restarts = [
+            "systemctl try-restart kubelet".to_owned(),
+            restart(CONTROLLERS),
+        ];
         vec![
-            on_node(&backup(view)),
-            on_node(&format!("sed --follow-symlinks -i {script} {files}")),
-            on_node("systemctl try-restart kubelet"),
-            // pkill fails if nothing matches.
-            format!("{} || true", on_node(RESTART_CONTROLLERS)),
+            view.script(member, &copies),
+            edit,
+            view.script(member, &restarts),
         ]
     }
 
@@ -102,9 +117,22 @@ impl Procedures for Kubeadm {
     }
 }
 
-fn backup(view: &ClusterView<'_>) -> String {
-    format!(
-        "cp -a /etc/kubernetes /etc/kubernetes{}",
-        view.backup_suffix()
-    )
+/// Ends the processes of static pods, so that the kubelet starts them again. Deleting a mirror pod
+/// restarts nothing, and not every node has crictl. pkill exits with 1 if none is running.
+fn restart(programs: &str) -> String {
+    format!(r#"pkill -f "^({programs}) " || test $? = 1"#)
+}
+
+/// An API server is ready only if the etcd member on its node is. A node of an external etcd has no
+/// API server, so it gets a fixed pause instead.
+fn wait_for_api_server(member: &MemberView<'_>) -> Option<String> {
+    let address = quote(&bracketed(host(member.listed()?.peer_urls.first()?)?));
+    let lines = [
+        format!(
+            r#"port=$(grep -soP "secure-port=\K\d+" {DIRECTORY}/manifests/kube-apiserver.yaml) || exec sleep 60"#
+        ),
+        format!(r#"until sleep 5; curl -fgksS -m 5 --noproxy "*" https://{address}:$port/readyz"#),
+        "do test $SECONDS -lt 300; done".to_owned(),
+    ];
+    Some(lines.join("; "))
 }

@@ -10,17 +10,31 @@ use crate::procedures::{Due, has_ca};
 use crate::script::step;
 use crate::view::ClusterView;
 
+/// Ansible succeeds without an inventory, so the shell checks that the variable is set.
+const PLAYBOOK: &str = r#"ansible-playbook -i "${INVENTORY:?}" -b"#;
+
 pub(super) struct Kubespray;
 
 impl Procedures for Kubespray {
+    /// Members are called etcd1 to etcdN, whatever their hosts are called.
+    fn names_members_after_nodes(&self) -> bool {
+        false
+    }
+
     fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
-        let remove = vacancy.old_node.map(|node| { let command = format!("ansible-playbook -i INVENTORY -b remove-node.yml -e node={} -e reset_nodes=false -e allow_ungraceful_removal=true", quote(node)); step("Remove the old machine from the installation:", [command]) });
-        let command = "ansible-playbook -i INVENTORY -b cluster.yml --limit=etcd,kube_control_plane -e ignore_assert_errors=yes";
-        let add = step(
-            "Add the new machine at the end of the inventory's groups in place of the old one, and install it:",
-            [command.to_owned()],
-        );
-        vacancy.after_deleting_node(remove.into_iter().chain([add]))
+        let text = "Add the new machine at the end of the inventory's groups in place of the old one, and install it:";
+        let install = ["cluster.yml", "upgrade-cluster.yml"].map(|playbook| {
+            format!(
+                "{PLAYBOOK} {playbook} --limit=etcd,kube_control_plane -e ignore_assert_errors=yes"
+            )
+        });
+        let mut steps = vec![
+            "Change to your kubespray directory, and set INVENTORY to this cluster's inventory."
+                .to_owned(),
+        ];
+        steps.extend(vacancy.old_node.map(|_| remove_host(vacancy)));
+        steps.push(step(text, install));
+        vacancy.after_deleting_node(steps)
     }
 
     fn raise_quota(&self, bytes: u64) -> String {
@@ -39,8 +53,23 @@ impl Procedures for Kubespray {
         }
         let text = "Run the first command in your kubespray directory, with INVENTORY set to that of this \
                  cluster. It issues the certificates of all nodes and restarts etcd.";
-        let command =
-            "ansible-playbook --inventory \"$INVENTORY\" --become --tags etcd cluster.yml";
-        Remedy::new(text, [command.to_owned()])
+        let command = format!("{PLAYBOOK} --tags etcd cluster.yml");
+        Remedy::new(text, [command])
     }
+}
+
+fn remove_host(vacancy: &Vacancy<'_>) -> String {
+    let mut text =
+        "If the old machine is the first host of `etcd` or `kube_control_plane`, move it \
+                    down the list, because the playbook runs tasks on the first host. "
+            .to_owned();
+    let host = vacancy.known_old_node().map(quote).unwrap_or_else(|| {
+        let address = vacancy.old_address().unwrap_or("the old machine");
+        text += &format!("Set OLD_HOST to the inventory's name for {address}. ");
+        r#""${OLD_HOST:?}""#.to_owned()
+    });
+    let command = format!(
+        "{PLAYBOOK} remove-node.yml -e node={host} -e reset_nodes=false -e allow_ungraceful_removal=true"
+    );
+    step(&(text + "Remove it from the installation:"), [command])
 }

@@ -6,6 +6,7 @@ use base::shell::quote;
 
 use super::{MemberProcedures, Procedures, Repair};
 use crate::model::Remedy;
+use crate::script::chain;
 
 pub(super) struct OpenShift;
 
@@ -42,37 +43,48 @@ impl MemberProcedures for OpenShift {
         let text = "OpenShift's etcd operator manages this member. Take a backup and run these commands. \
                 Newer releases also turn off the quorum guard and delete the member's secrets before \
                 the last one: see \"Replacing an unhealthy etcd member\" for your release.";
+        let oc = oc(repair);
         let on_node = |command: String| {
             format!(
-                "oc debug node/{} -- chroot /host {command}",
+                "{oc}debug node/{} -- chroot /host {command}",
                 quote(broken.node)
             )
         };
         let commands = [
             on_node(format!(
-                "mv /etc/kubernetes/manifests/etcd-pod.yaml /var/lib/etcd-pod.yaml.{suffix}"
+                "mv -T /etc/kubernetes/manifests/etcd-pod.yaml /var/lib/etcd-pod.yaml.{suffix}"
             )),
             format!(
-                "oc rsh -n openshift-etcd etcd-{} etcdctl member remove {}",
+                "{oc}rsh -n openshift-etcd etcd-{} etcdctl member remove {}",
                 quote(peer.node),
                 broken.entry.id
             ),
             on_node(format!(
-                "mv /var/lib/etcd/member /var/lib/etcd-member.{suffix}"
+                "mv -T /var/lib/etcd/member /var/lib/etcd-member.{suffix}"
             )),
             format!(
-                r#"oc patch etcd cluster --type=merge -p '{{"spec":{{"forceRedeploymentReason":"replace-{}"}}}}'"#,
+                r#"{oc}patch etcd cluster --type=merge -p '{{"spec":{{"forceRedeploymentReason":"replace-{}"}}}}'"#,
                 broken.entry.id
             ),
         ];
-        Remedy::new(text, commands)
+        Remedy::new(text, [chain(commands)])
     }
 
-    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
         let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
         Remedy::new(
             text,
-            ["oc get machines --namespace openshift-machine-api -o wide".to_owned()],
+            [oc(repair) + "get machines --namespace openshift-machine-api -o wide"],
         )
     }
+}
+
+/// Returns `oc` and the flags that select the cluster, which are the same as kubectl's.
+fn oc(repair: &Repair<'_>) -> String {
+    repair
+        .candidate
+        .view
+        .commands()
+        .kubectl("")
+        .replacen("kubectl", "oc", 1)
 }

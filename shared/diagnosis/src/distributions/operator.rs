@@ -19,10 +19,11 @@ impl Procedures for Operator {
 
 impl MemberProcedures for Operator {
     fn replace_member(&self, _: &Repair<'_>) -> Remedy {
-        Remedy::new(
-            "Delete the pod and its volume claim, as the documentation of its operator or chart describes.",
-            [],
-        )
+        let text = "Take a backup, and replace the member as the documentation of its operator or chart \
+                    describes. Do not just delete its volume claim: that destroys the data, and in a \
+                    plain StatefulSet the member cannot rejoin. There, remove the member, set its \
+                    data aside, add it again, and start it with --initial-cluster-state=existing.";
+        Remedy::new(text, [])
     }
 
     fn remove_member(&self, _: &Repair<'_>) -> Remedy {

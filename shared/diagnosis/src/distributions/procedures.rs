@@ -67,27 +67,34 @@ pub trait Procedures {
         }
     }
 
-    /// Returns instructions if a member's address cannot be changed by editing its files.
-    fn change_address(&self, _: &ClusterView<'_>, _: &MemberView<'_>, _: &Move) -> Option<String> {
+    /// Returns `Some` if a member's address cannot be changed by editing its files.
+    fn change_address(&self, _: &ClusterView<'_>, _: &[(&MemberView<'_>, Move)]) -> Option<Remedy> {
         None
     }
 
-    /// Applies a sed script to a member's files, and restarts whatever reads them.
+    /// Copies `files`, runs `edit`, and restarts whatever reads them.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
         member: &MemberView<'_>,
-        script: &str,
-        files: &str,
+        files: &[String],
+        edit: String,
     ) -> Vec<String> {
-        let edit = format!(
-            "sed --follow-symlinks -i{} {script} {files}",
-            view.backup_suffix()
-        );
-        let edit = view.commands().on_member(member.seen, &edit);
-        std::iter::once(edit)
+        let copies = Vec::from_iter(files.iter().map(|file| view.keep_copy(file)));
+        [view.script(member, &copies), edit]
+            .into_iter()
             .chain(view.restart_service(member))
             .collect()
+    }
+
+    /// Returns a line for procedures whose commands were tested, but not on this distribution.
+    fn caveat(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether a member's name is normally that of its node, or contains it.
+    fn names_members_after_nodes(&self) -> bool {
+        true
     }
 
     /// Names the places outside a node that contain its address.

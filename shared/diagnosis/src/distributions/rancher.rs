@@ -7,8 +7,10 @@ pub mod reset;
 use base::shell::quote;
 
 use super::{Procedures, Vacancy};
+use crate::evidence::not_run;
 use crate::model::Remedy;
 use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
+use crate::script::bracketed;
 use crate::view::ClusterView;
 
 pub(super) struct Rancher {
@@ -59,6 +61,10 @@ impl Procedures for Rancher {
         self.token
     }
 
+    fn caveat(&self) -> Option<String> {
+        Some(not_run(&format!("these steps on {}", self.name)))
+    }
+
     fn recovery(&self) -> Option<Remedy> {
         Some(Remedy::new("follow these steps", []))
     }
@@ -66,33 +72,45 @@ impl Procedures for Rancher {
     fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
         let Self { program, unit, .. } = *self;
         // Without a quorum, the first server would wait for the others forever.
-        let (flag, order) = match view.quorum_holds() {
-            true => ("", "one at a time"),
-            false => ("--no-block ", "all together"),
+        let (restart, order) = match view.quorum_holds() {
+            true => ("restart", "one at a time"),
+            false => ("restart --no-block", "all together"),
         };
-        let restart = |(member, _): &Due<'_, '_>| {
+        let systemctl = |verb: &str, (member, _): &Due<'_, '_>| {
             let unit = member
                 .host()
                 .and_then(|host| host.unit.as_deref())
                 .unwrap_or(unit);
-            let restart = format!("systemctl restart {flag}{}", quote(unit));
-            view.commands().on_member(member.seen, &restart)
+            let command = format!("systemctl {verb} {}", quote(unit));
+            view.commands().on_member(member.seen, &command)
         };
-        let mut commands: Vec<_> = due.iter().map(restart).collect();
+        let mut commands: Vec<_> = due.iter().map(|it| systemctl(restart, it)).collect();
+        if !view.quorum_holds() {
+            // This waits for the pending start, during which the server writes its kubeconfig.
+            commands.extend(due.first().map(|it| systemctl("start", it)));
+        }
         let first = due.first().map(|(member, _)| *member);
         let address = first.and_then(|first| crate::view::host(first.endpoint()));
         let copy = format!(
             "sed {} /etc/rancher/{program}/{program}.yaml",
-            quote(&format!("s/127.0.0.1/{}/", address.unwrap_or("127.0.0.1")))
+            quote(&format!(
+                "s/127.0.0.1/{}/",
+                bracketed(address.unwrap_or("127.0.0.1"))
+            ))
         );
         commands.extend(view.save_kubeconfig(due, &copy));
         let mut text = format!(
             "A server renews its certificates when it starts, so restart the servers {order}. \
-                 Copy the kubeconfig once they are ready. {NEW_KUBECONFIG}"
+                 {NEW_KUBECONFIG}"
         );
         if has_ca(due) {
-            text += " A restart does not renew the CA. Run `certificate rotate-ca` first.";
+            text += &format!(
+                " A restart does not renew the CA. First prepare new CA files as the documentation of \
+                 {} describes, and load them with `{program} certificate rotate-ca --path DIRECTORY`.",
+                self.name
+            );
         }
+        text.extend(self.caveat());
         Remedy::new(text, commands)
     }
 }

@@ -5,8 +5,8 @@
 use super::{Procedures, Vacancy};
 use crate::model::Remedy;
 use crate::procedures::{Due, has_ca};
-use crate::script::step;
-use crate::view::{ClusterView, MemberView, Move};
+use crate::script::{chain, step};
+use crate::view::{ClusterView, MemberView, Move, labels};
 
 pub(super) struct Rke1;
 
@@ -16,8 +16,16 @@ impl Procedures for Rke1 {
     }
 
     fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
-        let text = "Replace the old machine in cluster.yml with the new one, and run:";
-        vacancy.after_deleting_node([step(text, ["rke up".to_owned()])])
+        // RKE identifies a host by its address, so one run adds no member at a reused address.
+        let steps = [
+            "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
+             /var/lib/etcd, including any data that was set aside there. Run:",
+            "Add the new machine to cluster.yml. It must have no etcd data. Run:",
+        ];
+        let steps = steps
+            .into_iter()
+            .skip(usize::from(vacancy.old_node.is_none()));
+        vacancy.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))
     }
 
     fn raise_quota(&self, bytes: u64) -> String {
@@ -40,16 +48,42 @@ impl Procedures for Rke1 {
         Remedy::new(text, [command.to_owned()])
     }
 
+    /// RKE treats a changed address as one host removed and another added. It cannot clean the old
+    /// address, so the new member would start on the removed member's data.
     fn change_address(
         &self,
-        _: &ClusterView<'_>,
-        _: &MemberView<'_>,
-        moved: &Move,
-    ) -> Option<String> {
-        Some(format!(
-            "Put {} in place of {} in cluster.yml, and run `rke up`.",
-            moved.new.as_ref()?,
-            moved.old
-        ))
+        view: &ClusterView<'_>,
+        moves: &[(&MemberView<'_>, Move)],
+    ) -> Option<Remedy> {
+        let warning =
+            "Do not just change the address in cluster.yml, because that breaks the member.";
+        let moved = moves.iter().map(|(member, _)| *member);
+        let staying = view.voters().filter(|it| {
+            it.health.is_healthy() && moved.clone().all(|other| other.id() != it.id())
+        });
+        if staying.count() < view.quorum.quorum {
+            let text = format!(
+                "{warning} The other members have no quorum, so RKE can use the new addresses only \
+                 by restoring a snapshot, which loses the writes made after it."
+            );
+            return Some(Remedy::new(text, []));
+        }
+        let text = format!(
+            "{warning} To keep the new address, run these commands, which take a backup and set the \
+             data of {} aside. Next, remove each moved node from cluster.yml and run `rke up`. Then \
+             add it with its new address, and run `rke up` a second time.",
+            labels(moved.clone())
+        );
+        // RKE deletes /var/lib/etcd on a removed host that it can still reach.
+        let set_aside = [
+            "docker stop etcd".to_owned(),
+            format!(
+                "mv -T /var/lib/etcd/member /var/lib/etcd-member{}",
+                view.backup_suffix()
+            ),
+        ];
+        let mut commands = vec![view.commands().snapshot_command()];
+        commands.extend(moved.map(|member| view.script(member, &set_aside)));
+        Some(Remedy::new(text, [chain(commands)]))
     }
 }

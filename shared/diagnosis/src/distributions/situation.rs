@@ -2,11 +2,12 @@
 
 //! The facts from which a procedure builds its commands.
 
-use base::shell::{join, quote};
+use base::shell::quote;
 
 use crate::blockers::Candidate;
-use crate::model::ListedMember;
-use crate::script::step;
+use crate::commands::Commands;
+use crate::model::{ListedMember, MemberObservation};
+use crate::script::{bracketed, step};
 use crate::view::{MemberView, host};
 
 /// A member, as the commands refer to it.
@@ -14,10 +15,12 @@ pub struct Names<'a> {
     pub(super) entry: &'a ListedMember,
     pub(super) node: &'a str,
     pub(super) address: &'a str,
+    seen: &'a MemberObservation,
+    commands: Commands<'a>,
 }
 
 impl<'a> Names<'a> {
-    fn of(member: &MemberView<'a>) -> Option<Self> {
+    fn of(candidate: &Candidate<'a>, member: &MemberView<'a>) -> Option<Self> {
         let entry = member.listed()?;
         let node = member
             .seen
@@ -27,13 +30,15 @@ impl<'a> Names<'a> {
         Some(Self {
             entry,
             node,
+            seen: member.seen,
+            commands: Commands(candidate.view.observation),
             address: host(entry.peer_urls.first()?)?,
         })
     }
 
-    /// ssh passes the command through a second shell.
+    /// Runs a command as root on the member's node.
     pub(super) fn ssh(&self, command: &str) -> String {
-        join(["ssh", self.address, &format!("sudo {command}")])
+        self.commands.on_member_at(self.seen, self.address, command)
     }
 }
 
@@ -50,8 +55,8 @@ impl<'a> Repair<'a> {
     pub(crate) fn of(candidate: &'a Candidate<'a>, member: &MemberView<'a>) -> Option<Self> {
         Some(Self {
             candidate,
-            broken: Names::of(member)?,
-            peer: Names::of(candidate.most_advanced()?)?,
+            broken: Names::of(candidate, member)?,
+            peer: Names::of(candidate, candidate.most_advanced()?)?,
             suffix: candidate
                 .view
                 .now()
@@ -81,18 +86,33 @@ impl<'a> Vacancy<'a> {
     }
 
     fn peer(&self) -> Option<Names<'a>> {
-        Names::of(self.candidate.most_advanced()?)
+        Names::of(self.candidate, self.candidate.most_advanced()?)
     }
 
-    pub(super) fn peer_address(&self) -> &str {
-        self.peer().map_or("ADDRESS", |peer| peer.address)
+    /// Returns a healthy member's host, formatted for a URL.
+    pub(super) fn peer_address(&self) -> String {
+        bracketed(self.peer().map_or("ADDRESS", |peer| peer.address))
     }
 
     pub(super) fn on_peer(&self, command: &str) -> String {
-        self.candidate
-            .view
-            .commands()
-            .on_node(self.peer().map(|peer| peer.address), command)
+        self.peer()
+            .map_or_else(|| format!("sudo {command}"), |peer| peer.ssh(command))
+    }
+
+    pub(super) fn old_address(&self) -> Option<&str> {
+        host(self.candidate.target.peer_urls.first()?)
+    }
+
+    /// Returns the old node's name, unless it is only the member's name and could be another host's.
+    pub(super) fn known_old_node(&self) -> Option<&'a str> {
+        let observation = self.candidate.view.observation;
+        let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);
+        let is_old = |address: &String| Some(address.as_str()) == self.old_address();
+        self.old_node.filter(|name| {
+            observation.procedures().names_members_after_nodes()
+                || *name != self.candidate.target.name
+                || nodes.any(|node| node.name == *name && node.addresses.iter().any(is_old))
+        })
     }
 
     /// Puts the deletion of the old Node before `steps`.
@@ -100,7 +120,7 @@ impl<'a> Vacancy<'a> {
         &self,
         steps: impl IntoIterator<Item = String>,
     ) -> Vec<String> {
-        let delete = self.old_node.map(|node| {
+        let delete = self.known_old_node().map(|node| {
             let delete = format!("delete node --ignore-not-found {}", quote(node));
             step(
                 "Delete the old Node:",

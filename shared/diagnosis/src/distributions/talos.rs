@@ -6,6 +6,7 @@ use base::shell::quote;
 
 use super::{MemberProcedures, Names, Procedures, Repair};
 use crate::model::Remedy;
+use crate::script::chain;
 
 pub(super) struct Talos;
 
@@ -26,7 +27,7 @@ impl Procedures for Talos {
 
     fn recovery(&self) -> Option<Remedy> {
         Some(Remedy::new(
-            "save that member's database, reset the control-plane nodes and bootstrap one of them from it",
+            "save that member's database, reset the control-plane nodes and bootstrap one of them from it. Add `--recover-skip-hash-check` if the file is a copy of the database and not a snapshot",
             ["talosctl --nodes NODE bootstrap --recover-from FILE".to_owned()],
         ))
     }
@@ -44,14 +45,14 @@ impl MemberProcedures for Talos {
             format!("talosctl --nodes {} {command}", quote(member.address))
         };
         let commands = [
-            on(peer, "etcd snapshot etcd-backup.db"),
+            on(peer, &format!("etcd snapshot etcd-{}.db", repair.suffix)),
             on(peer, &format!("etcd remove-member {}", broken.entry.id)),
             on(
                 broken,
                 "reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL",
             ),
         ];
-        Remedy::new(text, commands)
+        Remedy::new(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &Repair<'_>) -> Remedy {

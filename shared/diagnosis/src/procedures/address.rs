@@ -5,17 +5,23 @@
 use base::shell::{join, quote};
 
 use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
+use crate::script::chain_if_any;
 use crate::view::{ClusterView, MemberView, Move, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
     /// One procedure for all members that have moved, because its steps depend on each other.
     pub(crate) fn change_of_address(&self, moves: &[(&MemberView<'a>, Move)]) -> Remedy {
-        let mut text = match moves.iter().all(|(_, it)| is_loopback(&it.old)) {
-            true => "Correct the member list. The data is not changed.".to_owned(),
-            false => "The simplest repair is to give each node its old address again, if that is \
-                      still free. The following steps keep the new address, and all data."
-                .to_owned(),
-        };
+        let procedures = self.observation.procedures();
+        let has_new_address = moves.iter().any(|(_, it)| !is_loopback(&it.old));
+        let mut text = match has_new_address {
+true => "The simplest repair is to give each node its old address again, if that is still free.",
+false => "Correct the member list. The data is not changed.",
+}.to_owned();
+        if moves.iter().any(|(_, it)| it.has_old_settings)
+            && let Some(own) = procedures.change_address(self, moves)
+        {
+            return Remedy::new(format!("{text} {}", own.text), own.commands);
+        }
         if let Some(obstacle) = moves
             .iter()
             .find_map(|(member, it)| self.obstacle(member, it))
@@ -26,16 +32,24 @@ impl<'a> ClusterView<'a> {
                 false => self.commands().over_ssh("kubectl etcd-health"),
             };
             return Remedy {
-                text: format!("{text} {obstacle} Then run the check again."),
+                text: format!(
+                    "{text} To keep the new address, {obstacle} Then run the check again."
+                ),
                 commands: vec![again],
                 ..Remedy::default()
             };
         }
+        if has_new_address {
+            text += " The following steps keep the new address, and all data.";
+        }
+        // Signing is the most likely step to fail, so it comes before every other change.
         let mut commands = Vec::new();
         for (member, moved) in moves {
             let lacking = member.certificates_lacking(|role| self.hosts_after(member, moved, role));
             let lacking = lacking.iter();
             commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
+        }
+        for (member, moved) in moves {
             if self.quorum_holds() && moved.is_listed_at_old {
                 commands.extend(self.member_update(member, moved));
             }
@@ -44,20 +58,24 @@ impl<'a> ClusterView<'a> {
             }
         }
         let needs_recovery = self.have_all_moved() && !self.quorum_holds();
-        commands.push(if needs_recovery && self.quorum.voters > 1 {
+        let mut check = None;
+        if needs_recovery && self.quorum.voters > 1 {
             text += " No member can reach another, so the last command recovers the cluster at the \
                      new addresses. It needs access to every node.";
-            self.recover_with("")
+            commands.push(self.recover_with(""));
         } else if commands.is_empty() {
-            self.recover_command()
+            commands.push(self.recover_command());
         } else {
-            self.commands().health_command()
-        });
-        if moves.iter().any(|(_, it)| !is_loopback(&it.old)) {
-            let others = self.observation.procedures().other_users_of_address();
-            text += &format!(" Also change the address in {others}.");
+            check = Some(self.commands().health_command());
         }
-        Remedy::new(text, commands)
+        if has_new_address {
+            text += &format!(
+                " Also change the address in {}.",
+                procedures.other_users_of_address()
+            );
+        }
+        text.extend(procedures.caveat());
+        Remedy::new(text, chain_if_any(commands).into_iter().chain(check))
     }
 
     /// The step for which no command can be printed.
@@ -65,41 +83,39 @@ impl<'a> ClusterView<'a> {
         let name = member.label();
         let Some(new) = &moved.new else {
             return Some(format!(
-                "{name} has several addresses, so put the one that you want in its \
-                 --listen-peer-urls."
+                "put it in the --listen-peer-urls of {name}, whose node has several addresses."
             ));
         };
         let lacking = member.certificates_lacking(|role| self.hosts_after(member, moved, role));
-        let unsigned = lacking.iter().filter(|(file, _)| file.signing.is_none());
+        let unsigned = lacking
+            .iter()
+            .filter(|(file, _)| !self.can_reissue(member, file));
         let paths: Vec<_> = unsigned.map(|(file, _)| file.path.as_str()).collect();
         let process = member.seen.process.as_ref()?;
         let has_files = member
             .host()
             .is_some_and(|host| !host.settings_files.is_empty());
-        match self
-            .observation
-            .procedures()
-            .change_address(self, member, moved)
-        {
-            Some(text) if moved.has_old_settings => Some(text),
-            _ if !paths.is_empty() => Some(format!(
-                "The CA's key is not on {name}, so first issue {} again with {new} as a subject \
-                 alternative name.",
+        if !paths.is_empty() {
+            return Some(format!(
+                "first issue {} on {name} again, with {new} as a subject alternative name. No command \
+                 is printed, because the CA's key was not found on any member's node, or because \
+                 the file holds more than the certificate.",
                 paths.join(" and ")
-            )),
-            _ if !moved.has_old_settings => None,
-            _ if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() => {
-                Some(format!(
-                    "Create the container of {name} again with {new} in its URLs and its \
-                     certificates. `docker-inspect-run {}` prints its command.",
-                    quote(&process.name)
-                ))
-            }
-            _ if has_files => None,
-            _ => Some(format!(
-                "Put {new} in the URLs and the certificates of {name}, and restart it."
-            )),
+            ));
         }
+        if !moved.has_old_settings {
+            return None;
+        }
+        if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() {
+            return Some(format!(
+                "create the container of {name} again with {new} in its URLs and its certificates. \
+                 `docker-inspect-run {}` prints its command.",
+                quote(&process.name)
+            ));
+        }
+        (!has_files).then(|| {
+            format!("put {new} in the URLs and the certificates of {name}, and restart it.")
+        })
     }
 
     /// The address that a certificate of this role has to name after the move.
@@ -153,22 +169,20 @@ impl<'a> ClusterView<'a> {
         let is_chained = all
             .clone()
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
-        let substitutions = all.filter(|it| !is_chained || *it == own).filter_map(|it| {
-            Some(format!(
-                r"s/\b{}\b/{}/g",
-                it.old.replace('.', r"\."),
-                it.new.as_ref()?
-            ))
-        });
-        let script = quote(&substitutions.collect::<Vec<_>>().join("; "));
-        let files = member
-            .host()
-            .into_iter()
-            .flat_map(|host| &host.settings_files);
-        let files = join(files.map(String::as_str));
+        let substitutions = all
+            .filter(|it| !is_chained || *it == own)
+            .filter_map(|it| Some(substitution(&it.old, it.new.as_ref()?)));
+        let script = quote(&substitutions.collect::<Vec<_>>().join(";"));
+        let files = member.host().map_or(&[][..], |host| &host.settings_files);
+        // sed writes each file under another name, and then renames it.
+        let edit = format!(
+            "sed -E --follow-symlinks -i {script} {}",
+            join(files.iter().map(String::as_str))
+        );
+        let edit = self.commands().on_member(member.seen, &edit);
         self.observation
             .procedures()
-            .edit_settings(self, member, &script, &files)
+            .edit_settings(self, member, files, edit)
     }
 
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<String> {
@@ -182,5 +196,50 @@ impl<'a> ClusterView<'a> {
             commands.push(format!("systemctl start --no-block {unit}"));
         }
         Some(self.script(member, &commands))
+    }
+}
+
+/// Returns a sed command that replaces an address, but no longer address that contains it.
+fn substitution(old: &str, new: &str) -> String {
+    match old.contains(':') {
+        true => format!(r"s/(^|[^0-9a-f:]){old}\b($|[^:])/\1{new}\2/gI"),
+        false => format!(r"s/\b{}\b/{new}/g", old.replace('.', r"\.")),
+    }
+}
+
+// The nodes have GNU sed.
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sed_replaces_only_the_whole_address() {
+        let cases = [
+            (
+                "fd00::1",
+                "2001:db8::9",
+                "@ [@]:2380 fd00::1:2 fd00::12 1:fd00::1 a=@",
+            ),
+            (
+                "10.0.0.1",
+                "10.9.9.9",
+                "@ //@:2380 10.0.0.12 110.0.0.1 10-0-0-1 a=@",
+            ),
+        ];
+        for (old, new, text) in cases {
+            let line = format!(
+                "echo '{}' | sed -E '{}'",
+                text.replace('@', old),
+                substitution(old, new)
+            );
+            let output = std::process::Command::new("sh")
+                .args(["-c", &line])
+                .output()
+                .unwrap();
+            assert_eq!(
+                String::from_utf8_lossy(&output.stdout).trim(),
+                text.replace('@', new)
+            );
+        }
     }
 }

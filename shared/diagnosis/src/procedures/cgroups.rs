@@ -3,29 +3,38 @@
 use crate::model::CgroupDriver;
 use crate::view::{ClusterView, MemberView};
 
-const CONFIG: &str = "/etc/containerd/config.toml";
+/// The header of runc's options, in the configuration of containerd 1 and 2.
+const OPTIONS: &str = "/runtimes.runc.options]/";
 
 impl ClusterView<'_> {
     /// Makes containerd use the kubelet's driver. The complete configuration is written, because the
-    /// setting has no effect in some partial files. Nothing is changed if it does not have the setting.
+    /// setting has no effect in some partial files.
     pub(crate) fn set_cgroup_driver(
         &self,
         member: &MemberView<'_>,
         driver: CgroupDriver,
     ) -> String {
-        let wanted = driver == CgroupDriver::Systemd;
+        let is_systemd = driver == CgroupDriver::Systemd;
+        let [right, wrong] = [is_systemd, !is_systemd].map(|it| format!("SystemdCgroup = {it}"));
         let commands = [
-            "mkdir -p /etc/containerd".to_owned(),
+            "mkdir -p /etc/containerd; cd /etc/containerd".to_owned(),
+            // The file can contain passwords for registries.
+            format!("umask 077; new=config.toml{}", self.temporary_suffix()),
+            "dump=$(containerd config dump)".to_owned(),
+            // A dump expands the patterns in `imports`, and adds the old file to them.
+            r#"{ test ! -e config.toml || awk "/^ *imports/,/]/" config.toml; } > $new"#.to_owned(),
             format!(
-                "containerd config dump | sed /SystemdCgroup/s/{}/{wanted}/ > {CONFIG}.new",
-                !wanted
+                r#"echo "$dump" | sed -e /^imports/d -e "s/{wrong}/{right}/" -e "{OPTIONS},/\[/{{/SystemdCgroup/d}}" -e "{OPTIONS}a {right}" >> $new"#
             ),
-            format!("grep SystemdCgroup {CONFIG}.new"),
+            "dump=$(containerd --config $new config dump)".to_owned(),
             format!(
-                "mv --backup --suffix={} {CONFIG}.new {CONFIG}",
-                self.backup_suffix()
+                r#"if echo "$dump" | grep "{wrong}" || ! echo "$dump" | sed -n "{OPTIONS},/\[/p" | grep "{right}""#
             ),
-            "systemctl restart containerd kubelet".to_owned(),
+            format!(
+                r#"then rm $new; echo "Nothing was changed. Set {right} in the file that configures the runtime. It may be one that config.toml imports." >&2; exit 1; fi"#
+            ),
+            format!("test ! -e config.toml || {}", self.keep_copy("config.toml")),
+            "mv $new config.toml; systemctl restart containerd kubelet".to_owned(),
         ];
         self.script(member, &commands)
     }

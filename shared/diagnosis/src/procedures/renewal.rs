@@ -3,6 +3,7 @@
 //! The renewal of certificates.
 
 use crate::model::{CertificateFile, CertificateRole, Remedy, Via};
+use crate::script::chain;
 use crate::view::{ClusterView, MemberView, labels};
 
 /// The file in the working directory that receives the new kubeconfig.
@@ -16,7 +17,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn renewal(&self, due: &[Due<'_, 'a>]) -> Remedy {
         let mut remedy = self.observation.procedures().renew_certificates(self, due);
         if !remedy.commands.is_empty() {
-            remedy.commands.push(self.commands().health_command());
+            remedy.commands = vec![chain(remedy.commands), self.commands().health_command()];
         } else if !matches!(self.observation.access.via, Via::Ssh | Via::Local) {
             remedy.text += " With `--ssh USER@HOST`, this check also reads the certificate files \
                             and detects the distribution.";
@@ -25,14 +26,14 @@ impl<'a> ClusterView<'a> {
     }
 
     pub(crate) fn renew_with_openssl(&self, due: &[Due<'_, 'a>]) -> Remedy {
-        let lacks_key = |(_, files): &&Due<'_, '_>| {
-            files.is_empty() || files.iter().any(|file| file.signing.is_none())
+        let lacks_key = |(member, files): &&Due<'_, '_>| {
+            files.is_empty() || files.iter().any(|file| !self.can_reissue(member, file))
         };
         let manual = labels(due.iter().filter(lacks_key).map(|(member, _)| *member));
         let mut commands = self.reissue_all(due, |file| file.role == CertificateRole::Ca);
         commands.extend(self.reissue_all(due, |file| file.role != CertificateRole::Ca));
         let mut text = match manual.as_str() {
-            "" => "These commands sign them again with the CA on each node.".to_owned(),
+            "" => "These commands sign them again on a node that has the CA's key.".to_owned(),
             names => format!("Issue new certificates for {names} from the same CA."),
         };
         if !has_ca(due) {
@@ -64,7 +65,10 @@ impl<'a> ClusterView<'a> {
     /// The user's own kubeconfig is not overwritten, because it can have other clusters.
     pub(crate) fn save_kubeconfig(&self, due: &[Due<'_, 'a>], print: &str) -> Option<String> {
         let print = self.commands().on_member(due.first()?.0.seen, print);
-        Some(format!("(umask 077; {print} > {KUBECONFIG})"))
+        let new = format!("{KUBECONFIG}{}", self.temporary_suffix());
+        Some(format!(
+            "(umask 077; {print} > {new}) && test -s {new} && mv {new} {KUBECONFIG}"
+        ))
     }
 }
 

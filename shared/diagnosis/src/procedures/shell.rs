@@ -4,6 +4,7 @@
 
 use base::shell::quote;
 
+use crate::script::bash;
 use crate::view::{ClusterView, MemberView};
 
 impl ClusterView<'_> {
@@ -12,9 +13,19 @@ impl ClusterView<'_> {
         format!(".before-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
     }
 
+    /// The suffix of a file that has not been verified yet.
+    pub(crate) fn temporary_suffix(&self) -> String {
+        format!(".new-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
+    }
+
     /// Runs commands as root on a member's machine, and stops at the first that fails.
     pub(crate) fn script(&self, member: &MemberView<'_>, commands: &[String]) -> String {
-        let script = format!("bash -ec {}", quote(&commands.join("; ")));
-        self.commands().on_member(member.seen, &script)
+        self.commands().on_member(member.seen, &bash(commands))
+    }
+
+    /// Returns a script line that copies `path`. A second run keeps the copy from the first.
+    pub(crate) fn keep_copy(&self, path: &str) -> String {
+        let copy = quote(&format!("{path}{}", self.backup_suffix()));
+        format!("test -e {copy} || cp -aH {} {copy}", quote(path))
     }
 }

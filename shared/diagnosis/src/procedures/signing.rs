@@ -9,7 +9,8 @@ use std::net::IpAddr;
 
 use base::shell::quote;
 
-use crate::model::{CertificateFile, CertificateRole};
+use crate::model::{CertificateFile, CertificateRole, SigningFiles};
+use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
@@ -19,65 +20,119 @@ impl ClusterView<'_> {
     pub fn add_configured_addresses(&self, member: &MemberView<'_>) -> Vec<String> {
         let files = member.certificates_lacking(|role| member.hosts_to_certify(role));
         let files = files.into_iter();
-        files
-            .filter_map(|(file, missing)| self.reissue(member, file, &missing))
-            .collect()
+        let commands = files.filter_map(|(file, missing)| self.reissue(member, file, &missing));
+        Vec::from_iter(chain_if_any(commands.collect()))
     }
 
-    /// `None` if the CA's key is not on the member's machine.
+    pub(crate) fn can_reissue(&self, member: &MemberView<'_>, file: &CertificateFile) -> bool {
+        self.reissue(member, file, &[]).is_some()
+    }
+
+    /// Returns `None` if no member's node has the CA's key. If another node has it, only the request
+    /// and the certificate leave their nodes.
     pub(super) fn reissue(
         &self,
         member: &MemberView<'_>,
         file: &CertificateFile,
         added: &[String],
     ) -> Option<String> {
-        let (signing, facts) = (file.signing.as_ref()?, &file.facts);
+        let (key, ca) = match (&file.signing, &file.request) {
+            (Some(own), _) => (&own.key, &own.ca),
+            (None, request) => request.as_ref().map(|it| (&it.key, &it.ca))?,
+        };
         let path = quote(&file.path);
-        let old = quote(&format!("{}{}", file.path, self.backup_suffix()));
-        let lifetime = facts.not_after.duration_since(facts.not_before);
-        let days = (lifetime.as_secs() / DAY_SECONDS).max(365);
-        let key = quote(&signing.key);
-        // A second run must not replace the copy with what a failed first run left.
-        let copy = format!("test -e {old} || cp -p {path} {old}");
-        if file.role == CertificateRole::Ca {
-            let sign = format!("openssl x509 -in {old} -signkey {key} -days {days} -out {path}");
-            return Some(self.script(member, &[copy, sign]));
+        let request = match file.role {
+            CertificateRole::Ca => format!("openssl x509 -in {path}"),
+            _ => format!("openssl x509 -x509toreq -in {path} -signkey {}", quote(key)),
+        };
+        if let Some(signing) = &file.signing {
+            let issue = format!("{request} | {}", sign(file, signing, added)?);
+            return Some(self.script(member, &self.install(file, ca, &issue)));
         }
-        let names = facts
-            .dns_names
-            .iter()
-            .chain(&facts.ip_addresses)
-            .chain(added);
-        let names: Vec<_> = names
-            .map(|name| match name.parse::<IpAddr>() {
-                Ok(_) => format!("IP:{name}"),
-                Err(_) => format!("DNS:{name}"),
-            })
-            .collect();
-        let usages = [
-            ("serverAuth", facts.server_auth),
-            ("clientAuth", facts.client_auth),
-        ];
-        let usages = usages.iter().filter(|(_, allowed)| *allowed != Some(false));
-        let usages: Vec<_> = usages.map(|(usage, _)| *usage).collect();
-        let mut extensions = vec![format!("extendedKeyUsage={}", usages.join(","))];
-        extensions
-            .extend((!names.is_empty()).then(|| format!("subjectAltName={}", names.join(","))));
-        let extensions: Vec<_> = extensions
-            .iter()
-            .map(|line| format!("echo {}", quote(line)))
-            .collect();
-        // The old certificate's hash is a serial number that this CA has not used.
-        let serial = facts.sha256.get(..30)?;
-        let sign = format!(
-            "openssl x509 -x509toreq -in {old} -signkey {key} | openssl x509 -req -CA {} -CAkey {} \
-             -set_serial 0x{serial} -days {days} -extfile <({}) -out {path}",
-            quote(&signing.ca),
-            quote(&signing.ca_key),
-            extensions.join("; ")
-        );
-        Some(self.script(member, &[copy, sign]))
+        let (signer, signing) = self.members.iter().find_map(|other| {
+            let files = other.host()?.certificates.iter();
+            let mut of_same_ca = files.filter(|it| it.facts.issuer == file.facts.issuer);
+            Some((other, of_same_ca.find_map(|it| it.signing.as_ref())?))
+        })?;
+        // Each ssh may ask for a password, so they run one after another and not as a pipeline.
+        Some(chain([
+            format!(
+                "request=$({})",
+                self.commands().on_member(member.seen, &request)
+            ),
+            format!(
+                "signed=$(echo \"$request\" | {})",
+                self.script(signer, &[sign(file, signing, added)?])
+            ),
+            format!(
+                "echo \"$signed\" | {}",
+                self.script(member, &self.install(file, ca, "openssl x509"))
+            ),
+        ]))
     }
+
+    /// Replaces `file` with the output of `issue`, keeping its owner, its mode and any link to it.
+    /// etcd reads the file at every handshake, so it must be valid at all times.
+    fn install(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
+        let verify = match file.role {
+// With the wrong key, openssl would create a different CA of the same name.
+CertificateRole::Ca => r#"diff <(openssl x509 -noout -pubkey -in "$f") <(openssl x509 -noout -pubkey -in "$new")"#.to_owned(),
+_ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
+};
+        vec![
+            format!("pem=$({issue})"),
+            format!(
+                "f=$(realpath {}); new=$f{}",
+                quote(&file.path),
+                self.temporary_suffix()
+            ),
+            r#"cp -a "$f" "$new"; echo "$pem" > "$new""#.to_owned(),
+            verify,
+            self.keep_copy(&file.path),
+            r#"mv "$new" "$f""#.to_owned(),
+        ]
+    }
+}
+
+/// Returns the command that reads a request, or the CA's certificate, and prints the new certificate.
+fn sign(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Option<String> {
+    let (facts, ca, ca_key) = (&file.facts, quote(&signing.ca), quote(&signing.ca_key));
+    let lifetime = facts.not_after.duration_since(facts.not_before);
+    let days = (lifetime.as_secs() / DAY_SECONDS).max(365);
+    if file.role == CertificateRole::Ca {
+        // Only its parent can renew an intermediate CA.
+        return (facts.subject == facts.issuer)
+            .then(|| format!("openssl x509 -signkey {ca_key} -days {days}"));
+    }
+    let names = facts
+        .dns_names
+        .iter()
+        .chain(&facts.ip_addresses)
+        .chain(added);
+    let names: Vec<_> = names
+        .map(|name| match name.parse::<IpAddr>() {
+            Ok(_) => format!("IP:{name}"),
+            Err(_) => format!("DNS:{name}"),
+        })
+        .collect();
+    let usages = [
+        ("serverAuth", facts.server_auth),
+        ("clientAuth", facts.client_auth),
+    ];
+    let usages = usages.iter().filter(|(_, allowed)| *allowed != Some(false));
+    let usages: Vec<_> = usages.map(|(usage, _)| *usage).collect();
+    let mut extensions = vec![format!("extendedKeyUsage={}", usages.join(","))];
+    extensions.extend((!names.is_empty()).then(|| format!("subjectAltName={}", names.join(","))));
+    let extensions: Vec<_> = extensions
+        .iter()
+        .map(|line| format!("echo {}", quote(line)))
+        .collect();
+    // The old certificate's hash is a serial number that this CA has not used.
+    let serial = facts.sha256.get(..30)?;
+    Some(format!(
+        "openssl x509 -req -CA {ca} -CAkey {ca_key} -set_serial 0x{serial} -days {days} -extfile <({})",
+        extensions.join("; ")
+    ))
 }
 
 impl<'a> MemberView<'a> {

@@ -10,8 +10,9 @@ use crate::model::{Probe, SkippedChecks};
 /// One entry for each reason and set of checks.
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut all: Vec<SkippedChecks> = Vec::new();
-    for (_, member) in view.listed().filter(|(_, member)| member.seen.answered()) {
-        for one in of_member(member) {
+    for (_, member) in view.listed() {
+        let own = member.seen.answered().then(|| of_member(member));
+        for one in own.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == one.checks && other.reason == one.reason
             };
@@ -22,6 +23,15 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
         }
     }
     all
+}
+
+/// A changed address can be why a member does not answer, so this applies to every member.
+fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
+    (member.host().is_some() && member.node_addresses().is_empty()).then(|| SkippedChecks {
+        checks: vec!["address".to_owned()],
+        members: vec![member.label().to_owned()],
+        reason: "`ip` is not installed on the node, or lists no address".to_owned(),
+    })
 }
 
 fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {

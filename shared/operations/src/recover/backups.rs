@@ -2,6 +2,7 @@
 
 //! Backups as the distributions write them: where they are, and how they become a plain snapshot.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -11,6 +12,7 @@ use base::human::{controls_terminal, counted, human_bytes};
 use base::shell::quote;
 use cli::system::free_bytes;
 use cluster::machine::Metadata;
+use diagnosis::distributions::rancher::reset::restore_steps;
 use diagnosis::model::{Refusal, RefusalId};
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
@@ -176,9 +178,10 @@ impl Recovery {
     fn offer(&self, backup: &Backup, revision: i64, copy: &Path, refusal: &mut Refusal) {
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
-            let path = format!("={}", quote(&backup.path));
-            for step in &mut refusal.steps {
-                *step = step.replace("=SNAPSHOT", &path);
+            if let Some(distribution) = self.observation.distribution()
+                && !refusal.steps.is_empty()
+            {
+                refusal.steps = restore_steps(distribution, &backup.path);
             }
             return;
         }
@@ -316,9 +319,11 @@ impl Recovery {
             })
         });
         let mut found: Vec<_> = local.collect();
+        let servers = self.members.iter().filter_map(|it| it.server.as_ref());
+        let configured = Vec::from_iter(servers.filter_map(|it| it.snapshot_directory.as_deref()));
         for node in self.nodes_to_search() {
             found.extend(
-                files_on(&node)
+                files_on(&node, &configured)
                     .await
                     .into_iter()
                     .map(|(path, metadata)| Backup {
@@ -340,12 +345,17 @@ impl Recovery {
     }
 }
 
-async fn files_on(node: &Workspace) -> Vec<(String, Metadata)> {
-    let mut directories = DIRECTORIES.map(str::to_owned).to_vec();
+async fn files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadata)> {
+    let mut directories = BTreeSet::from(DIRECTORIES.map(str::to_owned));
+    directories.extend(
+        configured
+            .iter()
+            .map(|it| it.trim_end_matches('/').to_owned()),
+    );
     // RKE2 and k3s may have another `data-dir`.
     let server = node.places.data_dir.split_once("/server/db");
     let own = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
-    directories.extend(own.filter(|own| !DIRECTORIES.contains(&own.as_str())));
+    directories.extend(own);
     let mut found = Vec::new();
     for directory in directories {
         let files = node.files(&directory).await.unwrap_or_default().into_iter();

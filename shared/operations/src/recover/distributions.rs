@@ -42,6 +42,7 @@ pub(crate) async fn read_server(
         unit,
         data_directory: settings.path(""),
         drop_in_directory: settings.drop_in_directory.clone(),
+        snapshot_directory: settings.get("etcd-snapshot-dir").map(str::to_owned),
         fixed_server: fixed.map(|(value, source)| (value.to_owned(), source.to_string())),
         reset_command: reset.words,
         omitted: reset.omitted,
@@ -88,7 +89,7 @@ pub(crate) fn refusal<'a>(
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
             if distribution.joins_itself() {
-                refusal.steps = reset::general_steps(distribution, " --cluster-reset-restore-path=SNAPSHOT");
+                refusal.steps = reset::restore_steps(distribution, "UNCOMPRESSED_SNAPSHOT");
             }
             return Some(refusal);
         }

@@ -9,6 +9,7 @@ use base::shell::{join, quote};
 
 use crate::model::Distribution;
 use crate::recovery::Candidate;
+use crate::script::{bash, chain, indented, step};
 
 pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \
     configuration, so do not reset the cluster by hand. Copy every data directory, then restore an \
@@ -31,6 +32,8 @@ pub struct Server {
     /// `data-dir`, with a trailing slash.
     pub data_directory: String,
     pub drop_in_directory: String,
+    /// `etcd-snapshot-dir`, if it is set.
+    pub snapshot_directory: Option<String>,
     /// The `server` setting and its origin, if it overrides the join file.
     pub fixed_server: Option<(String, String)>,
     pub reset_command: Vec<String>,
@@ -50,9 +53,11 @@ impl Server {
     }
 
     fn step(&self, action: &str, commands: &[String]) -> String {
-        let commands = commands.iter().map(|line| format!("\n     $ {line}"));
-        let commands: String = commands.collect();
-        format!("On {} ({}), {action}:{commands}", self.host, self.name)
+        let commands = indented(&chain(commands.iter().cloned()), 7);
+        format!(
+            "On {} ({}), {action}:\n     $ {commands}",
+            self.host, self.name
+        )
     }
 
     fn systemctl(&self, verb: &str) -> String {
@@ -73,7 +78,12 @@ impl Server {
         }
         let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
         let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.aside(DATA)]);
-        self.step(&action, &[copy, sudo(&words), self.systemctl("start")])
+        // This fails on a second run, which would overwrite the copy with the reset data.
+        let reserve = sudo(&["mkdir", &self.aside(DATA)]);
+        self.step(
+            &action,
+            &[reserve, copy, sudo(&words), self.systemctl("start")],
+        )
     }
 
     /// `recovered` are the servers that are in the new cluster by now.
@@ -95,11 +105,13 @@ impl Server {
             lines.push(format!("token-file: {}", yaml_string(&token)));
         }
         commands.push(sudo(&["mkdir", "-p", &self.drop_in_directory]));
+        let new = format!("{file}.new");
         commands.push(format!(
             "printf '%s\\n' {} | sudo tee {}",
             join(lines.iter().map(String::as_str)),
-            quote(&file)
+            quote(&new)
         ));
+        commands.push(sudo(&["mv", &new, &file]));
         if self.has_data {
             commands.push(sudo(&["mv", "-T", &self.path(DATA), &self.aside(DATA)]));
         }
@@ -109,7 +121,7 @@ impl Server {
             commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &kept]));
         }
         // The start succeeds once the server has joined. Until then, each restart needs the file.
-        commands.push([self.systemctl("start"), sudo(&["rm", &file])].join(" && "));
+        commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);
         self.step(&action, &commands)
     }
 }
@@ -126,7 +138,7 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     let unread = unread.filter(|name| servers.iter().all(|server| server.name != *name));
     let unread = unread.collect::<Vec<_>>().join(", ");
 
-    let mut steps = vec!["Run the commands one at a time, and stop if one fails.".to_owned()];
+    let mut steps = vec!["Run the steps in order, and stop if one fails.".to_owned()];
     if !unread.is_empty() {
         steps.push(format!(
             "The settings of {unread} could not be read. Make sure that the server is stopped \
@@ -164,6 +176,34 @@ pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
         ),
         join_by_hand("the other servers", "the URL of the reset server"),
     ]
+}
+
+/// Returns the steps that restore the snapshot at `path` on a server.
+pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
+    // Some releases double the absolute path of a compressed snapshot (k3s-io/k3s#14526).
+    let unpacked = path
+        .strip_suffix(".zip")
+        .map(|stem| quote(&format!("{stem}.unpacked")));
+    let path = quote(path);
+    // If S3 is configured, the server would look for the file there.
+    let flags = format!(
+        " --etcd-s3=false --cluster-reset-restore-path={}",
+        unpacked.as_ref().unwrap_or(&path)
+    );
+    let mut steps = general_steps(distribution, &flags);
+    if let Some(file) = unpacked {
+        let unpack = bash(&[format!(
+            "umask 077; unzip -p {path} > {file}.part; mv {file}.part {file}"
+        )]);
+        steps.insert(
+            1,
+            step(
+                "Unpack the snapshot on the server that will restore it:",
+                [format!("sudo {unpack}")],
+            ),
+        );
+    }
+    steps
 }
 
 fn join_by_hand(names: &str, url: &str) -> String {
