@@ -55,7 +55,7 @@ pub fn is_removed_and_rebuilt() {
         std::os::unix::fs::symlink(&kubeadm, path).unwrap();
     }
     paste(&printed(&report, "delete node").unwrap());
-    paste(&printed(&report, "upload-certs").unwrap());
+
     let join = paste(&printed(&report, "--print-join-command").unwrap());
     assert!(join.contains("kubeadm join "), "no join command");
 
@@ -80,6 +80,7 @@ pub fn is_removed_and_rebuilt() {
 
 /// The printed command that contains `words`.
 fn printed(output: &str, words: &str) -> Option<String> {
+    let output = output.replace("&&\n", "&&");
     let line = output.lines().find(|line| line.contains(words))?;
     Some(line.trim().trim_start_matches("$ ").to_owned())
 }

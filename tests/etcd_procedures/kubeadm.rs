@@ -6,10 +6,11 @@ use std::os::unix::fs::symlink;
 use lab::setup::{KubernetesBinary, kubernetes};
 use lab::{Lab, LabSpec, PATIENCE, until};
 
-use crate::operator::{Operator, data};
+use crate::operator::{Operator, commands, data};
 
 const SHORT_LIVED: &str = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n\
                            kubernetesVersion: v1.34.3\ncertificateValidityPeriod: 1s\n";
+const KUBECONFIG: &str = "--kubeconfig admin-renewed.conf";
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
 pub fn expired_then_stopped_then_moved() {
@@ -24,6 +25,21 @@ pub fn expired_then_stopped_then_moved() {
     let mut scenarios = lab::Scenarios::default();
     scenarios.run("expired", || expired(&lab, &operator));
     "--ssh ubuntu@n1 --ssh ubuntu@n2 --ssh ubuntu@n3".clone_into(&mut operator.access);
+    scenarios.run("expiring", || expiring(&lab, &operator));
+    let over_ssh = operator.about_process();
+    let access = std::mem::replace(&mut operator.access, KUBECONFIG.to_owned());
+    scenarios.run("inspection", || {
+        let others = [
+            "describe node n1",
+            "get pods --all-namespaces -o wide --field-selector spec.nodeName=n1",
+        ]
+        .map(|it| format!("kubectl {KUBECONFIG} {it}"));
+        let all = [over_ssh, operator.about_process(), others.to_vec()].concat();
+        for command in all.iter().filter(|it| !it.contains("crictl")) {
+            operator.succeed(command);
+        }
+    });
+    operator.access = access;
     scenarios.run("probe", || failing_probe(&lab, &operator));
     scenarios.run("moved", || {
         let moved = lab.node(1).change_address().unwrap();
@@ -34,13 +50,12 @@ pub fn expired_then_stopped_then_moved() {
         wait_for_kubectl(&operator, address, &moved.address.to_string());
     });
     scenarios.end();
+    operator.assert_evidence("expired_then_stopped_then_moved");
 }
 
 fn wait_for_kubectl(operator: &Operator, arguments: &str, expected: &str) {
     until(arguments, 2 * PATIENCE, || {
-        let output = operator.run(&format!(
-            "sleep 2; kubectl --kubeconfig admin-renewed.conf {arguments}"
-        ));
+        let output = operator.run(&format!("sleep 2; kubectl {KUBECONFIG} {arguments}"));
         output
             .stdout
             .contains(expected)
@@ -50,9 +65,13 @@ fn wait_for_kubectl(operator: &Operator, arguments: &str, expected: &str) {
     .unwrap();
 }
 
-fn expired(lab: &Lab, operator: &Operator) {
+fn issue_for(lab: &Lab, lifetime: &str) {
     for node in lab.nodes() {
-        fs::write(node.host_path("/run/lab/short.yaml"), SHORT_LIVED).unwrap();
+        fs::write(
+            node.host_path("/run/lab/short.yaml"),
+            SHORT_LIVED.replace("1s", lifetime),
+        )
+        .unwrap();
         let renew = [
             "/etc/lab/sbin/kubeadm",
             "certs",
@@ -62,6 +81,34 @@ fn expired(lab: &Lab, operator: &Operator) {
         ];
         node.run(renew).unwrap().ok().unwrap();
     }
+}
+
+/// A renewal that fails on the last node restarts nothing. One that succeeds restarts every API server.
+fn expiring(lab: &Lab, operator: &Operator) {
+    issue_for(lab, "72h");
+    let servers = || {
+        [0, 1, 2].map(|node| {
+            lab.node(node)
+                .run(["pgrep", "-x", "kube-apiserver"])
+                .unwrap()
+                .ok()
+                .unwrap()
+        })
+    };
+    let (report, before) = (operator.report("cert-expiring"), servers());
+    let procedure = commands(&report).next().unwrap();
+    let kubeadm = lab.node(2).host_path("/etc/lab/sbin/kubeadm");
+    fs::rename(&kubeadm, kubeadm.with_extension("away")).unwrap();
+    assert_ne!(operator.paste(procedure).code, Some(0));
+    assert_eq!(servers(), before);
+    fs::rename(kubeadm.with_extension("away"), &kubeadm).unwrap();
+    operator.succeed(procedure);
+    assert!(servers().iter().zip(&before).all(|(new, old)| new != old));
+    operator.assert_healthy(3);
+}
+
+fn expired(lab: &Lab, operator: &Operator) {
+    issue_for(lab, "1s");
     // A member that restarts now cannot rejoin.
     lab.node(2).stop_etcd().unwrap();
     lab.node(2).start_etcd().unwrap();

@@ -8,6 +8,7 @@
 
 mod kubeadm;
 mod operator;
+mod remedies;
 mod systemd;
 
 #[test]
@@ -20,6 +21,7 @@ fn the_printed_commands_repair_the_cluster() {
         let scenario = match name {
             "all-moved" => systemd::expired_then_all_moved,
             "restored" => systemd::restored_without_later_writes,
+            "docker" => remedies::on_docker,
             "single" => systemd::the_only_member_moved,
             "kubeadm" => kubeadm::expired_then_stopped_then_moved,
             other => panic!("there is no scenario {other}"),

@@ -3,7 +3,10 @@
 //! An operator who reads health's report and pastes its commands into a shell.
 
 use std::path::Path;
+use std::sync::Mutex;
 
+use diagnosis::model::Observation;
+use diagnosis::testing::procedures::about_process;
 use lab::{OF_THE_MACHINE, Output, PATIENCE, Run, until, user_command};
 
 const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -16,6 +19,8 @@ pub struct Operator {
     /// The flags that reach the cluster.
     pub access: String,
     path: String,
+    /// The commands that succeeded.
+    ran: Mutex<Vec<String>>,
 }
 
 impl Operator {
@@ -33,6 +38,7 @@ impl Operator {
         Self {
             home: tempfile::tempdir().unwrap(),
             access: access.to_owned(),
+            ran: Mutex::default(),
             path: format!(
                 "{}:{}",
                 directories.join(":"),
@@ -49,10 +55,34 @@ impl Operator {
             .env("ETCDCTL_DIAL_TIMEOUT", "5s")
             .env("ETCDCTL_COMMAND_TIMEOUT", "10s");
         let output = Output::of(shell.args(["-c", line]));
+        if output.code == Some(0) {
+            self.ran.lock().unwrap().push(line.to_owned());
+        }
         if !line.contains("-o json") {
             println!("$ {line}\n{}{}", output.stdout, output.stderr);
         }
         output
+    }
+
+    /// Checks that the test has run every command for which it is cited as evidence.
+    pub fn assert_evidence(&self, test: &str) {
+        assert_eq!(
+            diagnosis::evidence::left_out(test, &self.ran.lock().unwrap()),
+            [""; 0]
+        );
+    }
+
+    pub fn succeed(&self, command: &str) -> String {
+        let output = self.paste(command);
+        assert_eq!(output.code, Some(0), "{command}");
+        output.stdout
+    }
+
+    /// Returns the commands that findings print about the first member's process.
+    pub fn about_process(&self) -> Vec<String> {
+        let observation: Observation =
+            serde_json::from_value(self.health("-o json").json()["observation"].take()).unwrap();
+        about_process(&observation, &observation.members[0])
     }
 
     fn health(&self, flags: &str) -> Output {
@@ -72,9 +102,11 @@ impl Operator {
         assert!(!report.starts_with("UNKNOWN"));
         assert_eq!(report.matches(&format!("[{id}]")).count(), 1);
         // Words are wrapped, which leaves the end of each row empty. Commands are not.
-        let rows = report.lines().map(|line| match line.starts_with("   $ ") {
-            true => 1,
-            false => line.len().div_ceil(COLUMNS - 15).max(1),
+        let rows = report.lines().map(|line| {
+            match commands(&report).any(|it| it.contains(line.trim_start_matches([' ', '$']))) {
+                true => 1,
+                false => line.len().div_ceil(COLUMNS - 15).max(1),
+            }
         });
         assert!(rows.sum::<usize>() <= ROWS);
         report
@@ -86,13 +118,14 @@ impl Operator {
         let first = report.split("\n2. ").next().unwrap();
         assert!(commands(first).next().is_some());
         for command in commands(first).filter(|it| !it.starts_with("kubectl etcd-health")) {
-            assert_eq!(self.paste(command).code, Some(0));
+            self.succeed(command);
         }
         report
     }
 
     pub fn paste(&self, command: &str) -> Output {
-        match command.starts_with("kubectl etcd-replace") {
+        let last = command.lines().last().unwrap().trim_start();
+        match last.starts_with("kubectl etcd-replace") {
             true => self.run(&format!("{command} --yes")),
             false => self.run(command),
         }
@@ -117,10 +150,12 @@ impl Operator {
     }
 }
 
+/// Returns what follows each prompt. A line that ends with `&&` continues on the next.
 pub fn commands(output: &str) -> impl Iterator<Item = &str> {
-    output
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("$ "))
+    output.split("  $ ").skip(1).map(|rest| {
+        let mut ends = rest.match_indices('\n').map(|(end, _)| &rest[..end]);
+        ends.find(|it| !it.ends_with("&&")).unwrap_or(rest)
+    })
 }
 
 /// The keys and values below `prefix`, as one member has them.

@@ -10,13 +10,11 @@ use crate::operator::{Operator, commands, data};
 
 const PKI: &str = "/etc/etcd/pki";
 
-/// The installers keep the CA's key on the etcd nodes.
+/// Only the first node has the CA's key.
 fn cluster(name: &str, styles: &[Style], access: &str) -> (ServiceLab, Operator, String) {
     let lab = ServiceLab::up(name, styles).unwrap();
-    for node in lab.nodes() {
-        let key = node.host_path(&format!("{PKI}/ca-key.pem"));
-        fs::copy(lab.directory().join("pki/ca-key.pem"), key).unwrap();
-    }
+    let key = lab.node(0).host_path(&format!("{PKI}/ca-key.pem"));
+    fs::copy(lab.directory().join("pki/ca-key.pem"), key).unwrap();
     let operator = Operator::new(access, &lab.directory().join("bin"));
     let keys = data(lab.etcdctl(0), "/registry/");
     (lab, operator, keys)
@@ -68,6 +66,32 @@ fn restore_separately(lab: &ServiceLab, flags: impl Fn(&lab::Node) -> String) {
     }
 }
 
+/// Pastes the procedure for `id` while the CA's key is encrypted, and while it is another key.
+fn assert_a_bad_key_changes_nothing(lab: &ServiceLab, operator: &Operator, id: &str) {
+    let state = || {
+        let files = format!("cat {PKI}/ca.pem {PKI}/member.pem; find /etc -name '*.before-*'");
+        (
+            [0, 1, 2].map(|node| lab.shell(node, &files).unwrap()),
+            lab.member_list(0).unwrap(),
+        )
+    };
+    let (report, before) = (operator.report(id), state());
+    let in_pki = |script: &str| lab.shell(0, &format!("cd {PKI}; {script}")).unwrap();
+    in_pki("mv ca-key.pem right-key.pem");
+    for key in [
+        "openssl pkey -in right-key.pem -aes256 -passout pass:secret",
+        "cat member-key.pem",
+    ] {
+        in_pki(&format!("{key} > ca-key.pem"));
+        assert_ne!(
+            operator.paste(commands(&report).next().unwrap()).code,
+            Some(0)
+        );
+        assert!(state() == before, "{key}");
+    }
+    in_pki("mv right-key.pem ca-key.pem");
+}
+
 pub fn one_moved_then_restored_separately() {
     let (mut lab, operator, keys) = cluster(
         "moved",
@@ -79,7 +103,16 @@ pub fn one_moved_then_restored_separately() {
     lab.change_address(1).unwrap();
     // A member that was running when its address changed takes a minute to stop.
     lab.power_cycle(1).unwrap();
+    let link = format!(
+        "cd {PKI}; mv member.pem real.pem; ln -s real.pem member.pem; chown etcd real.pem; chmod 640 real.pem"
+    );
+    lab.shell(1, &link).unwrap();
+    assert_a_bad_key_changes_nothing(&lab, &operator, "member-moved");
     let report = operator.follow("member-moved");
+    let files =
+        format!("cd {PKI}; test -L member.pem && test ! -e ca-key.pem && stat -c %U:%a real.pem");
+    assert_eq!(lab.shell(1, &files).unwrap().trim(), "etcd:640");
+    operator.assert_evidence("one_moved_then_restored_separately");
     assert!(report.contains("old address again"));
     assert_whole(&lab, &operator, &keys);
     assert_eq!(writers.stop().missing(lab.etcdctl(1)).unwrap(), [""; 0]);
@@ -126,11 +159,25 @@ pub fn expired_then_all_moved() {
         &[Rpm, Debian, Kubeasz],
         "--ssh n1 --ssh n2 --ssh n3",
     );
+    let shorten = format!("cd {PKI}; openssl x509 -in ca.pem -signkey ca-key.pem -days 3");
+    let ca = lab.shell(0, &shorten).unwrap();
+    for node in lab.nodes() {
+        fs::write(node.host_path(&format!("{PKI}/ca.pem")), &ca).unwrap();
+    }
+    assert_a_bad_key_changes_nothing(&lab, &operator, "cert-expiring");
+    operator.follow("cert-expiring");
+    assert_whole(&lab, &operator, &keys);
+
     let expire = format!(
         "cd {PKI}; openssl x509 -x509toreq -copy_extensions copy -in member.pem -signkey member-key.pem -out /run/csr; \
-         openssl x509 -req -copy_extensions copy -in /run/csr -CA ca.pem -CAkey ca-key.pem -days -1 -out member.pem"
+         openssl x509 -req -copy_extensions copy -in /run/csr -CA ca.pem -CAkey /etc/issuer.pem -days -1 -out member.pem"
     );
     for node in 0..3 {
+        fs::copy(
+            lab.directory().join("pki/ca-key.pem"),
+            lab.node(node).host_path("/etc/issuer.pem"),
+        )
+        .unwrap();
         lab.shell(node, &expire).unwrap();
     }
     let report = operator.follow("cert-expired");
@@ -145,6 +192,7 @@ pub fn expired_then_all_moved() {
     assert_eq!(early.code, Some(3));
     operator.follow("member-moved");
     assert_whole(&lab, &operator, &keys);
+    operator.assert_evidence("expired_then_all_moved");
 }
 
 pub fn the_only_member_moved() {

@@ -52,7 +52,7 @@ fn recover_from_the_third_server(lab: &ServiceLab) {
     assert!(!(output.stdout + &output.stderr).contains(Style::TOKEN));
     assert_eq!(user.run_directory(), None);
     let mut node = None;
-    for line in output.stderr.lines().map(str::trim) {
+    for line in output.stderr.replace("&&\n", "&&").lines().map(str::trim) {
         if let Some(command) = line.strip_prefix("$ ") {
             lab.shell(node.unwrap(), command).unwrap();
         } else if line.contains(". On ") {

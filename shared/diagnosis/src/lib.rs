@@ -6,6 +6,7 @@ pub mod blockers;
 mod commands;
 pub mod defrag;
 pub mod distributions;
+pub mod evidence;
 pub mod explain;
 pub mod model;
 mod procedures;

@@ -52,6 +52,14 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
     not_ours("Cluster API", text, vec![command])
 }
 
+fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
+    let line = crate::evidence::caveat(&steps.join("\n"), []);
+    if let Some(last) = steps.last_mut() {
+        last.extend(line);
+    }
+    steps
+}
+
 fn not_ours(owner: &str, text: &str, commands: Vec<String>) -> Refusal {
     let sentence =
         format!("the member list is managed by {owner}, so this tool does not change it");
@@ -124,10 +132,12 @@ impl Candidate<'_> {
 
     /// The numbered steps that add a machine in place of the removed target, whose node was `node`.
     pub fn steps_after_removal(&self, node: &str) -> Vec<String> {
-        self.view
-            .observation
-            .procedures()
-            .add_machine(&Vacancy::of(self, node))
+        with_caveat(
+            self.view
+                .observation
+                .procedures()
+                .add_machine(&Vacancy::of(self, node)),
+        )
     }
 
     /// The command that joins a machine which already has its etcd definition and certificates.

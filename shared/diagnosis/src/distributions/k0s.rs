@@ -22,7 +22,7 @@ impl Procedures for K0s {
     }
 
     fn backup_also_needs(&self) -> &'static str {
-        "the certificates and manifests, which `k0s backup` saves"
+        "the certificates and manifests, which `k0s backup` saves. We have not run that command"
     }
 
     fn recovery(&self) -> Option<Remedy> {

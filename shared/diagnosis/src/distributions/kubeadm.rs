@@ -22,7 +22,7 @@ impl Procedures for Kubeadm {
             "kubeadm token create --print-join-command",
         ];
         let on_new_machine = "On the new machine, run that join command with `--control-plane --certificate-key KEY \
-                 --apiserver-advertise-address ADDRESS`.";
+                 --apiserver-advertise-address ADDRESS`. We have not run that command, apart from its etcd phase.";
         vacancy.after_deleting_node([
             step(
                 "Print a certificate key and a join command:",

@@ -39,7 +39,7 @@ impl Procedures for Kubespray {
 
     fn raise_quota(&self, bytes: u64) -> String {
         format!(
-            "set `etcd_quota_backend_bytes: \"{bytes}\"` in the inventory and run `cluster.yml --tags=etcd`"
+            "set `etcd_quota_backend_bytes: \"{bytes}\"` in the inventory and run `ansible-playbook -i INVENTORY -b cluster.yml --tags=etcd`"
         )
     }
 

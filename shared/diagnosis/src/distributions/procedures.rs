@@ -92,6 +92,11 @@ pub trait Procedures {
         None
     }
 
+    /// Returns a sentence if the nodes have no etcdctl.
+    fn etcdctl_note(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Whether a member's name is normally that of its node, or contains it.
     fn names_members_after_nodes(&self) -> bool {
         true

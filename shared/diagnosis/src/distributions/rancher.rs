@@ -61,6 +61,14 @@ impl Procedures for Rancher {
         self.token
     }
 
+    /// RKE2 has one in its etcd pod.
+    fn etcdctl_note(&self) -> Option<&'static str> {
+        (self.program == K3S.program)
+            .then_some(" k3s does not include etcdctl, so first install it where the command runs.")
+    }
+
+    /// The renewal follows docs/cli/certificate.md in k3s-io/docs, and docs/security/certificates.md in
+    /// rancher/rke2-docs.
     fn caveat(&self) -> Option<String> {
         Some(not_run(&format!("these steps on {}", self.name)))
     }

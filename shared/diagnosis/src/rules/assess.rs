@@ -17,7 +17,10 @@ pub fn assess(observation: Observation) -> Assessment {
     for family in FAMILIES {
         (family.check)(&view, &mut findings);
     }
-    let findings = explain(&view, findings);
+    let mut findings = explain(&view, findings);
+    for finding in &mut findings {
+        crate::evidence::add_caveats(&mut finding.remedy, &observation);
+    }
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
     let skipped_checks = skipped_checks(&view);

@@ -25,6 +25,7 @@ pub fn on_nodes(size: usize, distribution: Option<Distribution>) -> Observation 
             role,
             path: "/pki/member.crt".to_owned(),
             facts: certificate(index),
+            request: None,
             signing: Some(SigningFiles {
                 key: "/pki/member.key".to_owned(),
                 ca: "/pki/ca.crt".to_owned(),

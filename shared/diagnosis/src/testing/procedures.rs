@@ -4,9 +4,13 @@
 
 use super::nodes::{DAMAGE, all_expired, expire, host, on_nodes, set_addresses, stopped};
 use super::{at, crash_loop, findings, listed, silence};
-use crate::blockers::Candidate;
+use crate::blockers::quorum::RESTORE_STEPS;
+use crate::blockers::{Candidate, cluster_api_refusal};
+use crate::commands::Commands;
+use crate::distributions::rancher::reset::restore_steps;
 use crate::model::{
-    CertificateRole, CgroupDriver, Distribution, Observation, Probe, ProbeErrorKind, Remedy,
+    CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
+    ProbeErrorKind, Refusal, RefusalId, Remedy,
 };
 use crate::view::{ClusterView, Target};
 
@@ -46,6 +50,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
     let old_ca = with(|it| {
         host(it, 2).certificates[0].role = CertificateRole::Ca;
         "/pki/ca.crt".clone_into(&mut host(it, 2).certificates[0].path);
+        "CN=kube-ca".clone_into(&mut host(it, 2).certificates[0].facts.subject);
         expire(it, 2, 3);
     });
     let moved = with(|it| {
@@ -69,17 +74,67 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         ("changed address", advice(moved)),
         (
             "quota",
-            text(
-                ClusterView::new(&full)
-                    .over_quota(None, &[])
-                    .unwrap()
-                    .remedy,
-            ),
+            refused(ClusterView::new(&full).over_quota(None, &[]).unwrap()),
         ),
     ];
+    if distribution == Some(Distribution::Kubespray) {
+        all.push((
+            "after the removal of a member without a Node",
+            text(removed.steps_after_removal("etcd-n2").join("\n")),
+        ));
+    }
+    let procedures = full.procedures();
+    all.push(("backup", text(procedures.backup_also_needs().to_owned())));
+    if let Some((distribution, own)) = distribution.zip(procedures.recovery()) {
+        let mut refusal = Refusal::new(RefusalId::NotOursToChange, "", own.text).with(own.commands);
+        if distribution.joins_itself() {
+            refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
+        }
+        all.push(("recovery", refused(refusal)));
+    }
     if distribution == Some(Distribution::Kubeadm) {
+        all.push(("Cluster API", refused(cluster_api_refusal(None))));
         let mismatch = stopped(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs));
         all.push(("cgroup driver", advice(mismatch)));
+    }
+    all
+}
+
+fn refused(refusal: Refusal) -> Remedy {
+    let mut text = [std::slice::from_ref(&refusal.remedy), &refusal.steps]
+        .concat()
+        .join("\n");
+    text.extend(refusal.caveat());
+    Remedy::new(text, refusal.commands)
+}
+
+/// Returns the general remedy of every rule and log signature, with its id.
+pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
+    let mut all = Vec::from_iter(
+        crate::rules::catalogue().map(|(_, rule)| (rule.id, Remedy::new(rule.remedy, []))),
+    );
+    all.push(("quorum-lost", Remedy::new(RESTORE_STEPS.join(" "), [])));
+    for signature in etcd_logs::catalogue().unwrap().signatures() {
+        let texts = signature.rancher_remedy.iter().chain([&signature.remedy]);
+        all.extend(texts.map(|text| {
+            (
+                signature.id.as_str(),
+                Remedy::new(text, signature.command.clone()),
+            )
+        }));
+    }
+    all
+}
+
+/// Returns the commands that findings print to inspect, back up, start and unpause a member.
+pub fn about_process(observation: &Observation, member: &MemberObservation) -> Vec<String> {
+    let (run, process) = (Commands(observation), member.process.as_ref().unwrap());
+    let mut all = vec![run.log_command(process), run.inspect_command(process)];
+    all.extend(run.backup(member));
+    all.extend(run.start_command(process));
+    all.extend(run.unpause_command(process));
+    if process.kind == crate::model::ProcessKind::DockerContainer {
+        all.push(run.restart_always_command(process));
     }
     all
 }

@@ -256,6 +256,7 @@ signatures:
       Give the node its previous address, or set `node-ip` to it. To keep the new address,
       delete the node and join it again while the other servers have quorum. Use `k3s server
       --cluster-reset` (or `rke2`) only if this is the only server.
+      We have not run this command on k3s or RKE2.
     over_when: [datastore]
     references:
       - "k3s pkg/etcd/etcd.go"

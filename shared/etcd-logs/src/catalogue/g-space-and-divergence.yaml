@@ -189,7 +189,8 @@ signatures:
     meaning: >-
       The file system became read-only, reports I/O errors or needs a repair.
     remedy: >-
-      Check `dmesg` and `smartctl -a`, then repair or replace the disk and mount it writable.
+      Check `dmesg` and `smartctl -a DEVICE`, then repair or replace the disk and mount it writable.
+      We have not run these commands.
     references:
       - "errno EROFS"
       - "errno EIO"

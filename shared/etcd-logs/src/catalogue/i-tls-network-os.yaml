@@ -60,6 +60,7 @@ signatures:
     rancher_remedy: >-
       Check the clock. Then stop the server, run `k3s certificate rotate` or
       `rke2 certificate rotate`, and start it again.
+      We have not run these commands.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -463,6 +464,7 @@ signatures:
     remedy: >-
       Make the user that runs etcd the owner of the data directory, with mode 0700. With
       SELinux, also run `restorecon -R` on it.
+      We have not run `restorecon`.
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:

@@ -69,6 +69,12 @@ const TEST_TOOLS: &[Tool] = &[
     tool("podman", &["podman"]),
     tool("curl", &["curl"]),
     tool("openssl", &["openssl"]),
+    // Remedies name these programs.
+    tool("fio", &["fio"]),
+    tool("fuser", &["psmisc"]),
+    tool("ping", &["iputils-ping"]),
+    tool("pkill", &["procps"]),
+    tool("unzip", &["unzip"]),
 ];
 
 /// The Debian packages whose installation would start a service nobody asked for.

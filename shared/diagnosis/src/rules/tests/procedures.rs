@@ -12,6 +12,12 @@ use crate::testing::nodes::{
 };
 use crate::testing::{answered, at, cluster, crash_loop, findings, ids, listed, silence, top};
 
+/// Returns the steps of a procedure, after checking that only the final check is outside the chain.
+fn steps_of(commands: &[String]) -> Vec<&str> {
+    assert_eq!(commands.len(), 2);
+    commands.iter().flat_map(|it| it.split(" &&\n")).collect()
+}
+
 #[test]
 fn expired_certificates_are_one_finding_with_only_this_distribution_s_tool() {
     use Distribution::{K3s, Kubeadm, Kubespray, Rke1, Rke2};
@@ -49,6 +55,7 @@ fn kubeadm_renews_every_node_before_it_restarts_any() {
         .remove(0)
         .remedy
         .commands;
+    let commands = steps_of(&commands);
     let steps = [
         "renew",
         "renew",
@@ -95,12 +102,14 @@ fn a_moved_member_gets_certificates_then_the_list_then_its_settings() {
         let steps = [
             "IP:127.0.0.1,IP:192.168.0.2",
             "member update a100000000000002 --peer-urls=https://192.168.0.2:2380",
+            "cp -aH /etc/etcd.env",
             r"'s/\b10\.0\.0\.2\b/192.168.0.2/g' /etc/etcd.env",
             "systemctl restart etcd.service",
             "kubectl etcd-health",
         ];
-        assert_eq!(found[0].remedy.commands.len(), steps.len());
-        for (command, step) in found[0].remedy.commands.iter().zip(steps) {
+        let commands = steps_of(&found[0].remedy.commands);
+        assert_eq!(commands.len(), steps.len());
+        for (command, step) in commands.iter().zip(steps) {
             assert!(command.contains(step), "{command}");
         }
     }
@@ -112,10 +121,7 @@ fn a_cluster_that_has_moved_as_a_whole_is_recovered() {
     assert_eq!(assessment.verdict, Verdict::Degraded);
     assert_eq!(ids(&assessment), ["member-moved"; 3]);
     let commands = &assessment.findings[0].remedy.commands;
-    assert_eq!(
-        commands.last().unwrap(),
-        "kubectl etcd-replace recover --ssh n1"
-    );
+    assert!(commands[0].ends_with(" &&\nkubectl etcd-replace recover --ssh n1"));
     assert!(!commands.concat().contains("member update"));
 }
 
@@ -130,6 +136,7 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
     for (observation, words) in [(several, "several addresses"), (without_key, "CA's key")] {
         let remedy = findings(observation).remove(0).remedy;
         assert!(remedy.text.contains(words), "{remedy:?}");
+        assert!(!remedy.text.contains("following steps"));
         assert_eq!(remedy.commands, ["kubectl etcd-health --ssh n1"]);
     }
 }
@@ -145,6 +152,34 @@ fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
         ("member-moved", Severity::Warning)
     );
     assert!(finding.remedy.commands[0].ends_with("--peer-urls=https://10.0.0.1:2380"));
+}
+
+#[test]
+fn a_node_without_ip_is_listed_as_not_checked() {
+    let mut observation = moved(3, &[2]);
+    set_addresses(&mut observation, 2, &[]);
+    let skipped = assess(observation).skipped_checks.remove(0);
+    assert_eq!(
+        [skipped.checks, skipped.members],
+        [["address"], ["etcd-n2"]]
+    );
+}
+
+#[test]
+fn rke1_sets_no_data_aside_unless_the_other_members_have_a_quorum() {
+    let mut observation = moved(3, &[1, 2, 3]);
+    observation.access.distribution = Some(Distribution::Rke1);
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(remedy.text.contains("restoring a snapshot") && remedy.commands.is_empty());
+}
+
+#[test]
+fn a_node_that_was_not_visited_gets_the_login_of_the_others() {
+    let mut observation = on_nodes(2, None);
+    "ssh://ubuntu@n1:2222".clone_into(&mut process(&mut observation, 1).seen_on);
+    at(&mut observation, 2).process = None;
+    let command = crate::commands::Commands(&observation).on_member(&observation.members[1], "id");
+    assert_eq!(command, "ssh ssh://ubuntu@10.0.0.2:2222 sudo id");
 }
 
 #[test]

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Matches commands to their evidence, and tells the user about those that were not run.
+
+use super::parse::{in_text, invocations};
+use super::table::{Basis, NOT_ADVICE, TABLE};
+use crate::model::{Observation, Remedy};
+
+pub(super) const NOT_RUN: &str = "We have not run";
+
+/// Returns the line that is appended to advice which no test runs.
+pub fn not_run(what: &str) -> String {
+    format!("\n{NOT_RUN} {what}. The usage was checked against the documentation or source.")
+}
+
+pub(super) fn rows() -> impl Iterator<Item = (&'static str, Basis)> {
+    TABLE
+        .iter()
+        .flat_map(|(basis, commands)| commands.iter().map(|command| (*command, *basis)))
+}
+
+/// Returns the most specific row that has the same program, and whose other words follow in order.
+pub(super) fn row_of(words: &[String]) -> Option<(&'static str, Basis)> {
+    let matches = |(pattern, _): &(&str, Basis)| {
+        let (mut wanted, mut words) = (pattern.split(' '), words.iter().map(String::as_str));
+        wanted.next() == words.next()
+            && wanted.all(|it| words.any(|word| word.split('=').next() == Some(it)))
+    };
+    rows()
+        .filter(matches)
+        .max_by_key(|(pattern, _)| pattern.len())
+}
+
+pub(super) fn advised<'a>(
+    text: &'a str,
+    commands: impl IntoIterator<Item = &'a String>,
+) -> impl Iterator<Item = Vec<String>> {
+    let quoted = in_text(text).filter(|it| !NOT_ADVICE.contains(it));
+    quoted
+        .chain(commands.into_iter().map(String::as_str))
+        .flat_map(invocations)
+}
+
+/// Returns the line about the commands that no test runs, unless `text` already has one.
+pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> Option<String> {
+    let mut names = Vec::new();
+    for (pattern, basis) in advised(text, commands).filter_map(|words| row_of(&words)) {
+        let name = format!("`{pattern}`");
+        if matches!(basis, Basis::Source(_)) && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    (!names.is_empty() && !text.contains(NOT_RUN)).then(|| not_run(&names.join(" or ")))
+}
+
+/// Appends what the user has to know before running the commands of a remedy.
+pub(crate) fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
+    #[cfg(test)]
+    super::tests::assert_known(&remedy.text, remedy.all_commands());
+    if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
+        remedy.text.extend(observation.procedures().etcdctl_note());
+    }
+    let line = caveat(&remedy.text, remedy.all_commands());
+    remedy.text.extend(line);
+}
+
+/// Returns the commands that the table attributes to the test `function`, but that are not in `ran`.
+pub fn left_out(function: &str, ran: &[String]) -> Vec<&'static str> {
+    let ran = Vec::from_iter(advised("", ran).filter_map(|words| row_of(&words)));
+    let claimed =
+        rows().filter(|(_, basis)| matches!(basis, Basis::Test(_, name) if *name == function));
+    claimed
+        .filter(|row| !ran.contains(row))
+        .map(|(pattern, _)| pattern)
+        .collect()
+}

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Why we believe that each printed command of another program works.
+//!
+//! A test runs it, or it was checked against a source and the output says that it was not run.
+
+mod lookup;
+mod parse;
+mod table;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub(crate) use lookup::add_caveats;
+pub use lookup::{caveat, left_out, not_run};
+pub use parse::in_text;

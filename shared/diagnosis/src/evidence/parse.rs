@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the programs that a printed command runs. It understands only the shell syntax that we print.
+
+const SEPARATORS: [&str; 8] = ["&&", "||", " | ", "; ", "$(", "<(", " -- ", "\n"];
+/// Words that are followed by the command that they run.
+const PREFIXES: [&str; 12] = [
+    "$", "!", "{", "-E", "-ec", "bash", "do", "exec", "if", "sudo", "then", "until",
+];
+const BUILTINS: [&str; 11] = [
+    "}", "cd", "done", "echo", "exit", "fi", "printf", "set", "test", "true", "umask",
+];
+
+/// Returns the words of each simple command, including those that ssh, sudo or bash runs.
+pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
+    let text = command.replace(['\'', '"', '\\'], "");
+    let text = SEPARATORS
+        .iter()
+        .fold(text, |text, it| text.replace(it, "\n"));
+    let mut found = Vec::new();
+    for line in text.lines() {
+        let words = Vec::from_iter(
+            line.split_whitespace()
+                .map(|it| it.trim_matches(['(', ')'])),
+        );
+        let mut rest = &words[..];
+        while let [program, arguments @ ..] = rest {
+            rest = match *program {
+                "ssh" | "chroot" => arguments.get(1..).unwrap_or_default(),
+                _ if PREFIXES.contains(program) || program.contains('=') => arguments,
+                _ if BUILTINS.contains(program) => &[],
+                _ => {
+                    let name = program.rsplit('/').next().unwrap_or(program);
+                    // `docker exec` and similar commands are only used to run etcdctl.
+                    let inner = arguments.iter().position(|it| it.ends_with("etcdctl"));
+                    let (own, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
+                    if name != "env" {
+                        found.push([name].iter().chain(own).map(ToString::to_string).collect());
+                    }
+                    inner
+                }
+            };
+        }
+    }
+    found
+}
+
+/// Returns the commands in a text: those in backticks, and those on the lines below a numbered step.
+pub fn in_text(text: &str) -> impl Iterator<Item = &str> {
+    let is_command = |span: &&str| {
+        span.split_once(' ').is_some_and(|(program, _)| {
+            program.starts_with(|c: char| c.is_ascii_lowercase())
+                && program
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || c == '-')
+        })
+    };
+    let quoted = text.split('`').skip(1).step_by(2).filter(is_command);
+    quoted.chain(text.lines().filter_map(|line| line.strip_prefix("     ")))
+}

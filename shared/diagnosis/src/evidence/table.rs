@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The evidence for each command. A row is a program, followed by its subcommand or essential flags.
+
+use Basis::{Source, Test};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Basis {
+    /// The file below `tests/`, and the function in it, that runs the real program.
+    Test(&'static str, &'static str),
+    /// What the command was checked against, if no lab can run it.
+    Source(&'static str),
+}
+
+/// Quoted text that looks like a command, but that the user is not told to run.
+pub(super) const NOT_ADVICE: &[&str] = &["k8s remove-node", "kubeadm join"];
+
+pub(super) const TABLE: &[(Basis, &[&str])] = &[
+    (
+        Test("etcd_procedures/remedies.rs", "on_a_node"),
+        &[
+            "awk",
+            "containerd config dump",
+            "etcd --help",
+            "etcd gateway",
+            "etcd grpc-proxy",
+            "etcdctl alarm disarm",
+            "etcdctl alarm list",
+            "etcdctl compact",
+            "etcdctl defrag",
+            "etcdctl endpoint hashkv",
+            "etcdctl endpoint status",
+            "etcdctl member add",
+            "etcdctl member list",
+            "etcdctl member promote",
+            "etcdctl member remove",
+            "etcdutl defrag",
+            "etcdutl snapshot restore",
+            "fio --name --directory",
+            "fuser -v",
+            "grep",
+            "journalctl --unit",
+            "mkdir",
+            "ping -c",
+            "ss -ltnp",
+            "systemctl kill",
+            "systemctl show",
+            "systemctl start",
+            "systemctl status",
+            "uname -m",
+            "unzip -p",
+        ],
+    ),
+    (
+        Test(
+            "etcd_procedures/systemd.rs",
+            "one_moved_then_restored_separately",
+        ),
+        &[
+            "cp",
+            "etcdctl member update",
+            "mv",
+            "openssl verify",
+            "openssl x509",
+            "openssl x509 -req",
+            "openssl x509 -x509toreq",
+            "realpath",
+            "sed",
+            "systemctl daemon-reload",
+            "systemctl restart",
+        ],
+    ),
+    (
+        Test("etcd_procedures/systemd.rs", "expired_then_all_moved"),
+        &["diff", "systemctl stop"],
+    ),
+    (
+        Test("etcd_procedures/remedies.rs", "on_docker"),
+        &[
+            "docker cp",
+            "docker exec",
+            "docker inspect",
+            "docker logs",
+            "docker start",
+            "docker stop",
+            "docker unpause",
+            "docker update",
+            "etcdctl snapshot save",
+            "mktemp",
+            "rm",
+            "tar",
+        ],
+    ),
+    (
+        Test(
+            "etcd_procedures/kubeadm.rs",
+            "expired_then_stopped_then_moved",
+        ),
+        &[
+            "cat",
+            "curl",
+            "kubeadm certs renew",
+            "kubectl describe node",
+            "kubectl describe pod",
+            "kubectl exec",
+            "kubectl get pods",
+            "kubectl logs",
+            "nsenter",
+            "pgrep",
+            "pkill",
+            "sleep",
+            "systemctl try-restart",
+            "tail",
+        ],
+    ),
+    (
+        Test("etcd_kubeadm/node_gone.rs", "is_removed_and_rebuilt"),
+        &[
+            "kubeadm init phase upload-certs",
+            "kubeadm token create",
+            "kubectl delete node",
+        ],
+    ),
+    (
+        Test("etcd_recover/rancher.rs", "recover_from_the_third_server"),
+        &["tee"],
+    ),
+    (
+        Source("rancher/rke: cluster/reconcile.go, hosts/hosts.go and cmd/cert.go"),
+        &["rke cert rotate", "rke up"],
+    ),
+    (
+        Source(
+            "kubernetes-sigs/kubespray: docs/operations/nodes.md and roles/etcd/tasks/check_certs.yml",
+        ),
+        &[
+            "ansible-playbook cluster.yml",
+            "ansible-playbook remove-node.yml",
+            "ansible-playbook upgrade-cluster.yml",
+        ],
+    ),
+    (
+        Source("k3s-io/docs: docs/cli/certificate.md"),
+        &["k3s certificate rotate", "k3s certificate rotate-ca"],
+    ),
+    (
+        Source("rancher/rke2-docs: docs/security/certificates.md"),
+        &["rke2 certificate rotate", "rke2 certificate rotate-ca"],
+    ),
+    (
+        Source("k3s-io/k3s#14526, and the arguments with which Rancher restores a snapshot"),
+        &["k3s server --cluster-reset", "rke2 server --cluster-reset"],
+    ),
+    (
+        Source(
+            "k0sproject/k0s: docs/k0s-multi-node.md, docs/remove_controller.md and docs/backup.md",
+        ),
+        &[
+            "k0s backup",
+            "k0s etcd leave",
+            "k0s restore",
+            "k0s start",
+            "k0s token create",
+        ],
+    ),
+    (
+        Source("canonical/k8s-snap: docs/canonicalk8s/snap/howto/troubleshooting.md"),
+        &["k8s remove-node"],
+    ),
+    (Source("snap(8)"), &["snap start", "snap stop"]),
+    (
+        Source("kubernetes-sigs/etcdadm: README.md"),
+        &["etcdadm join"],
+    ),
+    (
+        Source("kubernetes/kops: docs/operations/etcd_backup_restore_encryption.md"),
+        &["etcd-manager-ctl restore-backup", "kops edit cluster"],
+    ),
+    (
+        Source(
+            "Talos documentation: the talosctl reference, Disaster Recovery and Resetting a Machine",
+        ),
+        &[
+            "talosctl bootstrap",
+            "talosctl etcd leave",
+            "talosctl etcd remove-member",
+            "talosctl etcd snapshot",
+            "talosctl reset",
+        ],
+    ),
+    (
+        Source("openshift/openshift-docs: the modules on replacing an unhealthy etcd member"),
+        &["oc debug", "oc get machines", "oc patch etcd", "oc rsh"],
+    ),
+    (
+        Source("openshift/cluster-etcd-operator: bindata/etcd/quorum-restore.sh"),
+        &["quorum-restore.sh"],
+    ),
+    (
+        Source(
+            "kubernetes-sigs/cluster-api: docs/book/src/tasks/automated-machine-management/scaling.md",
+        ),
+        &[
+            "kubectl delete machines.cluster.x-k8s.io",
+            "kubectl get machines.cluster.x-k8s.io",
+        ],
+    ),
+    (Source("the help text of `crictl ps`"), &["crictl ps"]),
+    (
+        Source("etcd-io/etcd: etcdctl/README.md and etcdutl/etcdutl/migrate_command.go"),
+        &["etcdctl downgrade enable", "etcdutl migrate"],
+    ),
+    (
+        // A lab node has no kernel log, disk device or SELinux.
+        Source("journalctl --help, smartctl(8) and restorecon(8)"),
+        &["journalctl -k", "restorecon -R", "smartctl -a"],
+    ),
+];
