@@ -82,6 +82,7 @@ const SERVICES: &[(&str, &str)] = &[
     ("docker.io", "docker"),
     ("openssh-server", "ssh"),
     ("haproxy", "haproxy"),
+    ("fio", "fio"),
 ];
 
 /// Where the kernel confines containers, the engine cannot start one without this.
