@@ -85,7 +85,7 @@ pub(super) const LOCKED: Rule = Rule {
     authority: "etcd (server/storage/backend.go)",
     meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
               very slow. The data is intact.",
-    remedy: "Find that process with `fuser -v …/member/snap/db` on the node, and stop it.",
+    remedy: "Find that process with `fuser -v DATA_DIR/member/snap/db` on the node, and stop it.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 const RESTARTED: Rule = Rule {
@@ -234,6 +234,18 @@ fn state(
                     base::shell::quote(&member.name_to_replace())
                 ))),
         );
+    }
+    let has_served = member
+        .listed()
+        .is_some_and(|entry| !entry.client_urls.is_empty());
+    if let Some(storage) = member
+        .storage()
+        .filter(|it| it.is_empty && is_down && has_served && view.quorum_holds())
+    {
+        let finding = finding.shown_by("node", format!("{:?} holds no database and no log", storage.data_dir)).remedied(
+            "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.",
+        );
+        return Some(view.advise_replacement(finding, member));
     }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
