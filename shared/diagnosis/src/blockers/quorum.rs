@@ -100,10 +100,10 @@ impl ClusterView<'_> {
                  members' files and shows whether any write would be lost.",
                 labels(damaged)
             );
-            let running = intact.iter().filter(|m| m.is_own);
-            let mut commands: Vec<_> = running.flat_map(|m| run.backup(m.seen)).collect();
+            let is_one_running = intact.iter().any(|m| m.is_own);
+            let mut commands = Vec::from_iter(is_one_running.then(|| run.snapshot_command()));
             if !commands.is_empty() {
-                text += " The commands before it save an optional backup.";
+                text += " The command before it saves an optional backup.";
             }
             commands.push(self.recover_command());
             return Remedy::new(text, commands);

@@ -4,8 +4,8 @@
 
 const SEPARATORS: [&str; 8] = ["&&", "||", " | ", "; ", "$(", "<(", " -- ", "\n"];
 /// Words that are followed by the command that they run.
-const PREFIXES: [&str; 12] = [
-    "$", "!", "{", "-E", "-ec", "bash", "do", "exec", "if", "sudo", "then", "until",
+const PREFIXES: [&str; 14] = [
+    "$", "!", "{", "-E", "-c", "-ec", "sh", "bash", "do", "exec", "if", "sudo", "then", "until",
 ];
 const BUILTINS: [&str; 11] = [
     "}", "cd", "done", "echo", "exit", "fi", "printf", "set", "test", "true", "umask",

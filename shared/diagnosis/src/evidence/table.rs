@@ -126,6 +126,13 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         &["tee"],
     ),
     (
+        Test(
+            "etcd_manual/main.rs",
+            "following_the_report_finishes_the_procedure",
+        ),
+        &["chmod", "chown", "du", "head", "sort"],
+    ),
+    (
         Source("rancher/rke: cluster/reconcile.go, hosts/hosts.go and cmd/cert.go"),
         &["rke cert rotate", "rke up"],
     ),

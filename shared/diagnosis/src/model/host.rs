@@ -38,6 +38,17 @@ pub struct CertificateFile {
     pub facts: CertificateFacts,
     /// `None` if the key or the CA's key is not on this machine.
     pub signing: Option<SigningFiles>,
+    /// `None` if the file cannot be issued again, because it also holds a chain or a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<RequestFiles>,
+}
+
+/// The paths that are needed to request a certificate from another machine, and to verify it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestFiles {
+    /// `None` for a CA, whose certificate is signed again without a request.
+    pub key: Option<String>,
+    pub ca: String,
 }
 
 /// The paths that are needed to issue a certificate again.

@@ -30,7 +30,7 @@ pub use finding::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
 pub use health::{MemberAssessment, MemberHealth};
 pub use host::{
     CertificateFile, CertificateRole, CgroupDriver, HostAddress, HostFacts, KubeletFacts,
-    SigningFiles,
+    RequestFiles, SigningFiles,
 };
 pub use id::{ClusterId, MemberId};
 pub use manifest::{ManifestFile, ManifestFolder};

@@ -41,6 +41,13 @@ impl Refusal {
         }
     }
 
+    /// Returns the line that names its commands which no test runs.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        let text = format!("{}\n{}", self.remedy, self.steps.join("\n"));
+        let of_choices = self.choices.iter().flat_map(|choice| &choice.commands);
+        crate::evidence::caveat(&text, self.commands.iter().chain(of_choices))
+    }
+
     /// The refusal as it is printed.
     pub fn to_error(&self) -> ShownError {
         let mut hint = self.remedy.clone();
@@ -56,6 +63,7 @@ impl Refusal {
         for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
             hint += &format!("\n  $ {}", indented(command, 4));
         }
+        hint.extend(self.caveat());
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
         match &self.override_flag {
             Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),

@@ -37,13 +37,16 @@ impl ClusterView<'_> {
         added: &[String],
     ) -> Option<String> {
         let (key, ca) = match (&file.signing, &file.request) {
-            (Some(own), _) => (&own.key, &own.ca),
-            (None, request) => request.as_ref().map(|it| (&it.key, &it.ca))?,
+            (Some(own), _) => (Some(&own.key), &own.ca),
+            (None, request) => request.as_ref().map(|it| (it.key.as_ref(), &it.ca))?,
         };
         let path = quote(&file.path);
         let request = match file.role {
             CertificateRole::Ca => format!("openssl x509 -in {path}"),
-            _ => format!("openssl x509 -x509toreq -in {path} -signkey {}", quote(key)),
+            _ => format!(
+                "openssl x509 -x509toreq -in {path} -signkey {}",
+                quote(key?)
+            ),
         };
         if let Some(signing) = &file.signing {
             let issue = format!("{request} | {}", sign(file, signing, added)?);

@@ -22,8 +22,9 @@ pub(crate) const SLOW: Rule = Rule {
                 reports slow fsyncs",
     authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (0.5 s, 1 s)",
     meaning: "Every write waits for fsync. A slow disk delays requests and causes elections.",
-    remedy: "Give etcd a dedicated SSD. The 99th percentile of `fio --rw=write --ioengine=sync \
-             --fdatasync=1 --size=22m --bs=2300` should be below 10 ms.",
+    remedy: "Give etcd a dedicated SSD. To measure the disk, run `fio --name=fsync-test \
+             --directory=DATA_DIR --unlink=1 --rw=write --ioengine=sync --fdatasync=1 --size=22m \
+             --bs=2300` on the node. The 99th sync percentile should be below 10 ms.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/#disks",
 };
 pub(crate) const COMMIT_SLOW: Rule = Rule {

@@ -4,7 +4,7 @@
 
 use diagnosis::model::{
     CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress, HostFacts,
-    SigningFiles,
+    RequestFiles, SigningFiles,
 };
 use futures_util::future::join_all;
 use rustls::pki_types::CertificateDer;
@@ -182,15 +182,19 @@ async fn load(machine: &dyn Machine, wanted: &Wanted<'_>) -> Option<CertificateF
     if wanted.role == CertificateRole::Ca {
         all.sort_by_key(|facts| std::cmp::Reverse(facts.not_after));
     }
-    // openssl would write only the first certificate of a chain or a bundle.
-    let signing = has_ca_key
-        .filter(|_| all.len() == 1)
-        .and(ca_key)
-        .zip(wanted.ca);
+    // openssl writes one certificate, so a chain, a bundle or a key in the same file would be lost.
+    let ca = wanted
+        .ca
+        .filter(|_| text.matches("-----BEGIN ").count() == 1);
+    let signing = has_ca_key.and(ca_key).zip(ca);
     Some(CertificateFile {
         role: wanted.role,
         path: wanted.path.to_owned(),
         facts: all.into_iter().next()?,
+        request: ca.map(|ca| RequestFiles {
+            key: wanted.key.map(str::to_owned),
+            ca: ca.to_owned(),
+        }),
         signing: signing.map(|(ca_key, ca)| SigningFiles {
             key: wanted.key.map_or_else(|| ca_key.clone(), str::to_owned),
             ca: ca.to_owned(),
