@@ -22,6 +22,7 @@ fn the_printed_commands_repair_the_cluster() {
             "all-moved" => systemd::expired_then_all_moved,
             "restored" => systemd::restored_without_later_writes,
             "docker" => remedies::on_docker,
+            "one-moved" => systemd::one_moved_then_restored_separately,
             "single" => systemd::the_only_member_moved,
             "kubeadm" => kubeadm::expired_then_stopped_then_moved,
             other => panic!("there is no scenario {other}"),

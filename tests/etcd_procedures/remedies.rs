@@ -43,7 +43,7 @@ fn on_a_node() {
     for command in operator.about_process() {
         operator.succeed(&command);
     }
-    operator.succeed(&on_node(&format!("ping -c 3 {}", lab.node(0).address)));
+    operator.succeed(&format!("ping -c 3 {}", lab.node(0).address));
     catalogue(&lab, &operator);
     cgroup_driver(&lab, &operator);
     compressed_snapshot(&lab, &operator);

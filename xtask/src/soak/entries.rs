@@ -318,9 +318,9 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "procedures",
-        what: "the commands that health prints for expired certificates, changed addresses and separate restores, on systemd",
+        what: "the commands that health prints for expired certificates, changed addresses and separate restores on systemd, and for Docker containers",
         cargo: PROCEDURES,
-        env: &[("ETCD_PROCEDURES_SOAK", "all-moved,restored,single")],
+        env: &[("ETCD_PROCEDURES_SOAK", "all-moved,restored,single,docker")],
     },
     Entry {
         name: "procedures-kubeadm",

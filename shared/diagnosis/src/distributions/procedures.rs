@@ -89,7 +89,8 @@ pub trait Procedures {
 
     /// Returns a line for procedures whose commands were tested, but not on this distribution.
     fn caveat(&self) -> Option<String> {
-        None
+        self.member_procedures()
+            .map(|_| "\nWe have not run these steps on this distribution.".to_owned())
     }
 
     /// Returns a sentence if the nodes have no etcdctl.

@@ -7,7 +7,7 @@ pub mod reset;
 use base::shell::quote;
 
 use super::{Procedures, Vacancy};
-use crate::evidence::not_run;
+
 use crate::model::Remedy;
 use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
 use crate::script::bracketed;
@@ -70,7 +70,7 @@ impl Procedures for Rancher {
     /// The renewal follows docs/cli/certificate.md in k3s-io/docs, and docs/security/certificates.md in
     /// rancher/rke2-docs.
     fn caveat(&self) -> Option<String> {
-        Some(not_run(&format!("these steps on {}", self.name)))
+        Some(format!("\nWe have not run these steps on {}.", self.name))
     }
 
     fn recovery(&self) -> Option<Remedy> {

@@ -6,10 +6,10 @@ use super::parse::{in_text, invocations};
 use super::table::{Basis, NOT_ADVICE, TABLE};
 use crate::model::{Observation, Remedy};
 
-pub(super) const NOT_RUN: &str = "We have not run";
+const NOT_RUN: &str = "We have not run";
 
 /// Returns the line that is appended to advice which no test runs.
-pub fn not_run(what: &str) -> String {
+fn not_run(what: &str) -> String {
     format!("\n{NOT_RUN} {what}. The usage was checked against the documentation or source.")
 }
 

@@ -11,5 +11,5 @@ mod table;
 pub(crate) mod tests;
 
 pub(crate) use lookup::add_caveats;
-pub use lookup::{caveat, left_out, not_run};
+pub use lookup::{caveat, left_out};
 pub use parse::in_text;

@@ -4,8 +4,9 @@
 
 const SEPARATORS: [&str; 8] = ["&&", "||", " | ", "; ", "$(", "<(", " -- ", "\n"];
 /// Words that are followed by the command that they run.
-const PREFIXES: [&str; 14] = [
-    "$", "!", "{", "-E", "-c", "-ec", "sh", "bash", "do", "exec", "if", "sudo", "then", "until",
+const PREFIXES: [&str; 15] = [
+    "$", "!", "{", "-E", "-c", "-ec", "sh", "bash", "do", "env", "exec", "if", "sudo", "then",
+    "until",
 ];
 const BUILTINS: [&str; 11] = [
     "}", "cd", "done", "echo", "exit", "fi", "printf", "set", "test", "true", "umask",
@@ -13,6 +14,9 @@ const BUILTINS: [&str; 11] = [
 
 /// Returns the words of each simple command, including those that ssh, sudo or bash runs.
 pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
+    // Our own commands need no row, and their arguments can contain any text.
+    let is_ours = |line: &&str| line.starts_with("kubectl etcd-");
+    let command = Vec::from_iter(command.split(" &&\n").filter(|it| !is_ours(it))).join("\n");
     let text = command.replace(['\'', '"', '\\'], "");
     let text = SEPARATORS
         .iter()
@@ -26,7 +30,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
         let mut rest = &words[..];
         while let [program, arguments @ ..] = rest {
             rest = match *program {
-                "ssh" | "chroot" => arguments.get(1..).unwrap_or_default(),
+                "ssh" | "chroot" | "-u" => arguments.get(1..).unwrap_or_default(),
                 _ if PREFIXES.contains(program) || program.contains('=') => arguments,
                 _ if BUILTINS.contains(program) => &[],
                 _ => {
@@ -34,9 +38,8 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
                     // `docker exec` and similar commands are only used to run etcdctl.
                     let inner = arguments.iter().position(|it| it.ends_with("etcdctl"));
                     let (own, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
-                    if name != "env" {
-                        found.push([name].iter().chain(own).map(ToString::to_string).collect());
-                    }
+
+                    found.push([name].iter().chain(own).map(ToString::to_string).collect());
                     inner
                 }
             };

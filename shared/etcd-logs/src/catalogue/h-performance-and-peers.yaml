@@ -477,6 +477,7 @@ signatures:
       itself after a stop timeout, or a user.
     remedy: >-
       Check the kernel log for an OOM kill at that time, then start the unit again.
+      We have not run this command.
     command: "journalctl -k --grep oom"
     explained_by: [oom]
     references:

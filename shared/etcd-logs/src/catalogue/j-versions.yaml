@@ -13,7 +13,8 @@ signatures:
       The binary is older than the version that the cluster has agreed on.
     remedy: >-
       Run the same minor version as the cluster. To go back from 3.6 or later, run `etcdctl
-      downgrade enable` first.
+      downgrade enable VERSION` first.
+      We have not run this command.
     references:
       - "etcd docs: downgrades"
       - "etcd membership/cluster.go"
@@ -171,8 +172,9 @@ signatures:
       The database was written for another etcd version. The file was restored, or an upgrade or
       downgrade is incomplete.
     remedy: >-
-      Run the etcd version that wrote the data, or run `etcdutl migrate --target-version` on a
-      copy.
+      Run the etcd version that wrote the data, or run `etcdutl migrate --data-dir COPY
+      --target-version VERSION` on a copy.
+      We have not run this command.
     references:
       - "etcd storage/schema/schema.go"
       - "etcd etcdserver/bootstrap.go"

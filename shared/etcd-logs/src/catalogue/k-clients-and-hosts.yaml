@@ -301,7 +301,7 @@ signatures:
     remedy: >-
       If the cluster has members, check that they have a quorum and that this node can reach them
       on ports 2379 and 2380. Run `talosctl bootstrap` only for a new cluster, and only on one
-      node.
+      node. We have not run this command.
     echo: true
     explained_by: [learner-notready, learner-toomany, unhealthy-cluster, peerurl-exists, not-enough-started]
     references:
