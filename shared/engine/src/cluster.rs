@@ -247,8 +247,18 @@ impl Cluster {
 
     /// A client of the member at `endpoint`, logged in if a user is given.
     pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
+        let mut client = self.connect(endpoint).await?;
+        let login = self.known.borrow().as_ref().and_then(|it| it.login.clone());
+        if let Some(login) = login {
+            client.authenticate(&login.name, &login.password).await?;
+        }
+        Ok(client)
+    }
+
+    /// A client that is not logged in, which needs no quorum.
+    pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, true)?;
-        let (dialer, login) = {
+        let dialer = {
             let known = self.known.borrow();
             let Some(known) = known.as_ref() else {
                 return Err(EtcdError::BadEndpoint {
@@ -256,14 +266,9 @@ impl Cluster {
                     why: "the cluster has not been observed yet".to_owned(),
                 });
             };
-            (known.dialer.clone(), known.login.clone())
+            known.dialer.clone()
         };
-        let timeout = self.settings.command_timeout;
-        let mut client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
-        if let Some(login) = login {
-            client.authenticate(&login.name, &login.password).await?;
-        }
-        Ok(client)
+        EtcdClient::connect(&dialer, &endpoint, self.settings.command_timeout).await
     }
 }
 

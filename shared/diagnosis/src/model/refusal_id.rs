@@ -47,6 +47,9 @@ impl std::fmt::Display for RefusalId {
 }
 
 refusals! {
+    NotPermitted "not-permitted":
+        "etcd's authentication rejects the user",
+        "Without the root role, the state of the members cannot be read or changed.";
     QuorumLost "quorum-lost":
         "the cluster has no quorum",
         "etcd cannot add or remove a member without a quorum. Restore the quorum first.";
@@ -272,6 +275,9 @@ refusals! {
     MemberRunning "member-running":
         "the member to remove is running, and its node is unreachable",
         "The member responds, or another member is connected to it, so its machine is not gone. `--destroyed` does not override this.";
+    ControlPlaneEndpoint "control-plane-endpoint":
+        "the API server that stops with the member is the control-plane endpoint",
+        "The kubelets and all other clients would lose the Kubernetes API.";
     JoinInProgress "join-in-progress":
         "the member to remove may still be joining",
         "It has connected to the cluster, so whatever added it may be about to promote it.";
@@ -281,6 +287,9 @@ refusals! {
     DefragDefect "defrag-defect":
         "a defect of this etcd release applies to the defragmentation",
         "Before 3.4.4, it can corrupt data. In 3.5.0 to 3.5.5, a kill during it can. Before 3.4.38, 3.5.23 and 3.6.5, a snapshot that arrives during it can.";
+    LearnerFull "learner-full":
+        "a learner's database is above 90% of its quota",
+        "etcd cannot defragment a learner, so it would raise the NOSPACE alarm for the whole cluster.";
     OverQuota "over-quota":
         "the live data is above 90% of the quota",
         "The NOSPACE alarm would return at once. Delete data or raise the quota.";

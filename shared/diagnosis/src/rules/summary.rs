@@ -95,13 +95,7 @@ fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
 
 fn quorum_lost(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
-    let alive = voters_where(view, |m| m.is_own);
-    let mut text = format!(
-        "{} of {} voting members responded, and a quorum needs {}; etcd rejects writes",
-        alive.len(),
-        quorum.voters,
-        quorum.quorum
-    );
+    let mut text = format!("{}; etcd rejects writes", view.quorum_shortfall());
     if quorum.unknown_voters > 0 {
         let together = if quorum.unknown_voters >= quorum.quorum {
             " with their own quorum"
@@ -120,7 +114,14 @@ fn unknown(view: &ClusterView<'_>) -> String {
     if view.members.is_empty() {
         return "no etcd member was found".to_owned();
     }
-    if view.members.iter().any(|m| m.seen.answered()) {
+    if view.login_error().is_some() {
+        return "etcd's authentication rejected this check".to_owned();
+    }
+    if view
+        .members
+        .iter()
+        .any(|m| m.seen.answered() || m.seen.cannot_log_in())
+    {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();
     }

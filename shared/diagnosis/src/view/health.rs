@@ -128,6 +128,12 @@ fn failed(
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
         ProbeErrorKind::Auth => unknown("requires a user and password"),
+        _ if member.cannot_log_in() => {
+            match member.answered() || member.has_leader() == Some(false) {
+                true => unhealthy("is running but cannot reach a quorum"),
+                false => unknown("is running, but the login timed out"),
+            }
+        }
         ProbeErrorKind::NoAnswer if member.serializable_read.value().is_none() => {
             unhealthy("accepts connections but does not respond")
         }

@@ -9,6 +9,7 @@ mod hashes;
 pub(crate) mod health;
 mod identity;
 pub(crate) mod log_reading;
+mod login;
 mod quorum;
 mod restored;
 mod revisions;
@@ -139,17 +140,18 @@ impl<'a> ClusterView<'a> {
     /// running member reports that it has no leader.
     pub(crate) fn quorum_is_lost(&self) -> bool {
         let quorum = &self.quorum;
-        quorum.voters > 0
-            && !self.quorum_holds()
+        !self.quorum_holds()
             && !self.is_slow()
-            && (quorum.unknown_voters < quorum.quorum || self.own().any(says_no_leader))
+            && (quorum.unknown_voters < quorum.quorum
+                || self.own().any(says_no_leader)
+                || self.has_no_leader_for_login())
     }
 
     /// A restarted member accepts connections but serves nothing until a leader is elected.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
-            && member.silent_with(&hangs).is_some()
+            && (member.silent_with(&hangs).is_some() || member.seen.cannot_log_in())
             && matches!(
                 member.process_state(),
                 ProcessState::Running | ProcessState::Unknown

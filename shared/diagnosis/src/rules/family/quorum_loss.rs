@@ -46,16 +46,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     let quorum = view.quorum;
-    let alive = view.voters().filter(|m| m.is_own).count();
-
-    let mut finding = LOST.finding(
-        Subject::Cluster,
-        format!(
-            "{alive} of {} voting members responded, and a quorum needs {} that can reach each other",
-            quorum.voters, quorum.quorum
-        ),
-    );
-    if quorum.unknown_voters >= quorum.quorum {
+    let cause = format!("{} that can reach each other", view.quorum_shortfall());
+    let mut finding = LOST.finding(Subject::Cluster, cause);
+    if quorum.voters > 0 && quorum.unknown_voters >= quorum.quorum {
         finding = finding.titled("the members that answer have no quorum");
         finding.cause.push_str(&format!(
             "; the {} unreachable members may have a quorum if the network is split",

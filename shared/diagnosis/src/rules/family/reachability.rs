@@ -165,7 +165,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Nothing of etcd's API answered.
 fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    if member.seen.answered() {
+    if member.seen.answered() || member.seen.cannot_log_in() {
         return None;
     }
     let Some(error) = member.api_error() else {

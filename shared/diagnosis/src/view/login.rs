@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What can be concluded about members that require a login.
+//!
+//! etcd confirms a linearizable read before it checks a password, so nobody can log in without a
+//! quorum. Recent releases then report neither their status nor their member list.
+
+use super::{ClusterView, MemberView};
+use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
+
+impl MemberObservation {
+    /// Whether it is running and requires a login, but cannot confirm the read that a login needs.
+    pub fn cannot_log_in(&self) -> bool {
+        use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
+        let reads = [&self.serializable_read, &self.linearizable_read];
+        matches!(
+            reads.map(|read| read.error().map(|error| error.kind)),
+            [Some(Auth), Some(NoAnswer | NoLeader)]
+        )
+    }
+
+    /// Whether it has a leader according to its metrics, which need no login.
+    pub(crate) fn has_leader(&self) -> Option<bool> {
+        let values = &self.metrics.value()?.now.values;
+        Some(*values.get("etcd_server_has_leader")? > 0.0)
+    }
+}
+
+impl<'a> MemberView<'a> {
+    /// The error with which it rejected the user or the password.
+    pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
+        let errors = [
+            self.seen.status.error(),
+            self.seen.linearizable_read.error(),
+        ];
+        let mut errors = errors.into_iter().flatten();
+        errors.find(|error| error.kind == ProbeErrorKind::Auth && !self.seen.cannot_log_in())
+    }
+}
+
+impl<'a> ClusterView<'a> {
+    /// Whether the members that accept no login report that they have no leader.
+    pub(super) fn has_no_leader_for_login(&self) -> bool {
+        let members = self.members.iter().map(|member| member.seen);
+        members.clone().all(|seen| seen.has_leader() != Some(true))
+            && members
+                .filter(|seen| seen.cannot_log_in())
+                .any(|seen| seen.has_leader().is_some())
+    }
+
+    /// Says how many voters responded, and how many a quorum needs.
+    pub(crate) fn quorum_shortfall(&self) -> String {
+        let responding = self.voters().filter(|m| m.is_own || m.seen.cannot_log_in());
+        match self.quorum.voters {
+            0 => "the responding members have no leader, and a quorum needs a majority".to_owned(),
+            voters => format!(
+                "{} of {voters} voting members responded, and a quorum needs {}",
+                responding.count(),
+                self.quorum.quorum
+            ),
+        }
+    }
+
+    /// The first rejection of the user, unless some member accepts that user.
+    pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
+        let is_accepted = self.own().any(|member| member.health.is_healthy());
+        let error = self.members.iter().find_map(MemberView::login_error);
+        error.filter(|_| !is_accepted)
+    }
+
+    pub fn login_refusal(&self) -> Option<Refusal> {
+        Some(Refusal::not_permitted(&self.login_error()?.message))
+    }
+}
+
+impl Refusal {
+    /// The refusal for a request that etcd's authentication rejected with `error`.
+    pub fn not_permitted(error: &str) -> Self {
+        Self::new(
+            RefusalId::NotPermitted,
+            format!("etcd's authentication rejected a request: {error}"),
+            "Pass a user with the root role in `--user NAME`, and check its password.",
+        )
+    }
+}
