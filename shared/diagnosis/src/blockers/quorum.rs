@@ -76,6 +76,12 @@ impl ClusterView<'_> {
 
     /// The least invasive way back to a quorum.
     pub(crate) fn quorum_remedy(&self) -> Remedy {
+        if self.quorum.voters == 0 {
+            let text = "The member list cannot be read without a login. Check the files of the stopped \
+                        members before you start anything. The dry run does that, and prints the \
+                        start commands or a recovery plan.";
+            return Remedy::new(text, [self.recover_command()]);
+        }
         if let Some(entry) = self.failed_join() {
             let text = format!(
                 "A second member was added and never started, and it cannot be removed without a \
@@ -166,6 +172,9 @@ impl ClusterView<'_> {
 
 pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
+    if let Some(refusal) = view.login_refusal() {
+        return Some(refusal);
+    }
     if view.quorum_holds() {
         return None;
     }
