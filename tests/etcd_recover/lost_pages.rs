@@ -80,14 +80,17 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
         lab.node(node).start_etcd().unwrap();
         wait_for_read();
     };
-    let assert_health_blames = |node: usize, id: &str| {
+    let assert_health_blames = |node: Option<usize>, id: &str| {
         // A member that lost writes and answers late is left out of the hashes, so no majority agrees.
         until(id, PATIENCE, || {
             let report = user.health();
             assert_ne!(report["verdict"], "healthy", "{report:#}");
             let mut findings = report["findings"].as_array().unwrap().iter();
-            let is_blamed =
-                findings.any(|it| it["id"] == id && it["subject"]["name"] == outage.name(node));
+            let is_blamed = findings.any(|it| {
+                it["id"] == id
+                    && it["subject"]["name"].as_str()
+                        == node.map(|node| outage.name(node)).as_deref()
+            });
             is_blamed.then_some(()).ok_or_else(|| format!("{report:#}"))
         })
         .unwrap();
@@ -96,9 +99,10 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
     let (with_gap, without_end) = ((leader + 1) % 3, (leader + 2) % 3);
 
     restart_damaged(without_end, 0);
-    assert_health_blames(without_end, "revision-mismatch");
+    assert_health_blames(Some(without_end), "revision-mismatch");
     restart_damaged(with_gap, 3);
-    assert_health_blames(with_gap, "hash-mismatch");
+    // All three now differ, so only the files show which one is right.
+    assert_health_blames(None, "hash-mismatch");
 
     outage.kill(&[0, 1, 2]);
     let words = ["recover", "--dry-run", "-ojson", &etcdutl()];

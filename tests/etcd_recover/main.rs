@@ -15,6 +15,7 @@ mod outage;
 mod platforms;
 mod rancher;
 mod random_mistakes;
+mod restores;
 mod salvage;
 mod scenarios;
 
@@ -25,6 +26,13 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("stale-leader", true, scenarios::stale_leader),
     ("two-of-three", true, scenarios::two_of_three_gone_and_back),
     ("corrupt-alone", true, salvage::corrupt_single_member),
+    (
+        "restored-one",
+        true,
+        restores::one_node_then_different_backups,
+    ),
+    ("restored-flags", false, restores::with_other_flags),
+    ("kubeadm-restored", false, restores::kubeadm),
     ("salvage-failures", false, salvage::every_failure),
     ("salvage-systemd", false, salvage::systemd),
     ("salvage-kubeadm", false, salvage::kubeadm),

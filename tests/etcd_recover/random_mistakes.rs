@@ -20,15 +20,20 @@ const ALL: [usize; 3] = [0, 1, 2];
 /// The pool has this many labs, and a round mostly waits for elections.
 const LANES: u64 = 3;
 
+/// `ETCD_RECOVER_SEEDS` selects rounds by their seeds, separated by commas. Otherwise
 /// `ETCD_RECOVER_ROUNDS` is the number of rounds, and `ETCD_RECOVER_SEED` the seed of the first.
 pub fn rounds() {
     let number = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let first: u64 = number("ETCD_RECOVER_SEED", 0);
-    let seeds = Mutex::new(first..first + number("ETCD_RECOVER_ROUNDS", 30));
+    let seeds: Vec<u64> = match std::env::var("ETCD_RECOVER_SEEDS") {
+        Ok(list) => list.split(',').map(|seed| seed.parse().unwrap()).collect(),
+        Err(_) => (first..first + number("ETCD_RECOVER_ROUNDS", 30)).collect(),
+    };
+    let seeds = Mutex::new(seeds.into_iter());
     let results = Mutex::new(BTreeMap::new());
     let next_seed = || seeds.lock().unwrap().next();
     std::thread::scope(|scope| {
-        for _ in 0..LANES {
+        for _ in 0..number("ETCD_RECOVER_LANES", LANES) {
             scope.spawn(|| {
                 while let Some(seed) = next_seed() {
                     let result = std::panic::catch_unwind(|| round(seed)).ok();
@@ -51,6 +56,7 @@ struct Round {
     /// The mistakes, and then the advice that was followed.
     story: Vec<String>,
     /// The `loss` of the last recovery, or "none" after the promise that a start loses nothing.
+    /// It is "accepted" after the consent to discard a member's writes.
     claim: Option<String>,
     powered_off: Vec<usize>,
 }
@@ -74,11 +80,11 @@ fn round(seed: u64) -> String {
     round.story.push("|".to_owned());
     let serving = round.follow_advice();
     let story = round.story.join(" ");
-    let Some(serving) = serving else {
-        let kept = round.keys_on_disk();
-        assert!(kept.is_superset(&on_disk), "seed {seed}: {story}");
-        return format!("{story} => not repaired, and no file lost");
-    };
+    let serving = serving.unwrap_or_else(|| panic!("seed {seed} was not repaired: {story}"));
+    assert!(
+        round.keys_on_disk().is_superset(&on_disk),
+        "seed {seed} lost a file: {story}"
+    );
     let written = Written {
         acknowledged: round.acknowledged.clone(),
         ..Written::default()
@@ -216,6 +222,7 @@ impl Round {
             let has_quorum = report["quorum"]["healthy_voters"] != 0;
             match commands.find(is_action) {
                 Some(command) if command.contains(" recover ") => self.recover(command),
+                Some(command) if command.contains(" node ") => self.replace(command),
                 Some(command) => self.run(command),
                 None if has_quorum && report["quorum"]["healthy_voters"] == reachable.len() => {
                     let mut ids = serious.map(|finding| &finding["id"]);
@@ -227,7 +234,9 @@ impl Round {
             }
             self.serving(&reachable, Duration::from_secs(10));
         }
-        let top = &self.outage.user.health()["findings"][0]["id"];
+        let findings = &self.outage.user.health()["findings"];
+        println!("{findings:#}");
+        let top = &findings[0]["id"];
         self.story.push(format!("stuck:{top}"));
         None
     }
@@ -244,14 +253,38 @@ impl Round {
         self.story.push(format!("{verb}({code})"));
     }
 
+    /// Gives the consent for which the dry run asks, with the command that it prints.
+    fn replace(&mut self, command: &str) {
+        let plan = self.outage.user.paste(command, &["--dry-run", "-ojson"]);
+        let plan: Value = serde_json::from_str(&plan.stdout).unwrap_or_default();
+        let refusal = &plan["refusals"][0];
+        match commands_of(refusal)
+            .next()
+            .filter(|_| refusal["id"] == "more-data-than-here")
+        {
+            Some(consent) => {
+                self.story.push("more-data-than-here".to_owned());
+                // Consent does not excuse an earlier promise.
+                self.claim.get_or_insert_with(|| "accepted".to_owned());
+                self.run(consent);
+            }
+            None => self.run(command),
+        }
+    }
+
     /// Repeats the dry run with what each refusal advises, and then confirms the plan.
     fn recover(&mut self, command: &str) {
         let mut command = command.to_owned();
         for _ in 0..5 {
-            let plan = self.outage.user.paste(&command, &["-ojson"]).json();
+            command = command.replace(" --dry-run", "");
+            let plan = self
+                .outage
+                .user
+                .paste(&command, &["--dry-run", "-ojson"])
+                .json();
             let refusal = &plan["refusals"][0];
             let Some(id) = refusal["id"].as_str() else {
-                let confirmed = command.replace("--dry-run", "--yes");
+                let confirmed = format!("{command} --yes");
                 let output = self
                     .outage
                     .user
@@ -265,14 +298,16 @@ impl Round {
             let remedy = refusal["remedy"].as_str().unwrap();
             let mut flags = remedy
                 .split('`')
-                .filter(|part| part.starts_with("--destroyed ") || *part == "--accept-data-loss");
+                .filter(|part| part.starts_with("--destroyed "));
             match (id, commands_of(refusal).next(), flags.next_back()) {
                 ("members-intact", ..) => {
                     let is_promised = remedy.contains("without losing data");
                     self.claim = is_promised.then(|| "none".to_owned());
                     return commands_of(refusal).for_each(|start| self.run(start));
                 }
-                ("clusters-differ", Some(next), _) => next.clone_into(&mut command),
+                ("clusters-differ" | "no-source" | "newer-data-exists", Some(next), _) => {
+                    next.clone_into(&mut command)
+                }
                 (_, _, Some(flags)) => command += &format!(" {flags}"),
                 _ => return,
             }

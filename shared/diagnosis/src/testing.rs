@@ -190,6 +190,7 @@ pub fn member(index: usize, list: &[ListedMember]) -> MemberObservation {
             hash: 0x1234_5678,
             compact_revision: 500,
         }),
+        history_hashes: Vec::new(),
         http_health: page("health"),
         http_readyz: page("readyz"),
         metrics: answered(Metrics {

@@ -110,6 +110,11 @@ impl Options {
 
     /// It repeats every flag, so that it also works on a machine without the journal.
     pub fn resume_command(&self, name: &str) -> String {
+        self.command_with_flags(&format!("resume {}", quote(name)))
+    }
+
+    /// A command of this plugin with every shared flag that is in use.
+    pub fn command_with_flags(&self, arguments: &str) -> String {
         let choices = &self.choices;
         let wait = choices
             .wait
@@ -126,7 +131,7 @@ impl Options {
         let overrides = choices.overridden.iter();
         let overrides = overrides.map(|id| id.override_flag().map(str::to_owned));
         let flags = flags.into_iter().chain(removed).chain(overrides);
-        self.command_on("resume", name, flags)
+        self.with_access(format!("kubectl etcd-replace {arguments}"), flags)
     }
 
     pub fn rollback_command(&self, name: &str) -> String {

@@ -136,12 +136,12 @@ fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let all = candidate.view.compare_hashes(|_| true);
     let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
     if !all.differs() || (only_the_target && !candidate.survivor_hashes().differs()) {
-        return None;
+        return candidate.disagreement();
     }
     let sentence = format!("the members hold different data: {}", all.describe());
     let names = labels(all.minority.iter().copied());
     let remedy = match all.minority.len() {
-        0 => "Save a snapshot of each member and compare them to decide which data to keep."
+        0 => "Save a snapshot of each member. The health report shows how to choose the data to keep."
             .to_owned(),
         1 => format!("Save a snapshot of each member, then replace {names} first."),
         _ => format!(
@@ -151,7 +151,25 @@ fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     };
     let run = candidate.view.commands();
     let backups = candidate.survivors().flat_map(|m| run.backup(m.seen));
-    Some(Refusal::new(RefusalId::HashUnequal, sentence, remedy).with(backups))
+    Some(
+        Refusal::new(RefusalId::HashUnequal, sentence, remedy)
+            .with(backups)
+            .with(candidate.health_command()),
+    )
+}
+
+impl Candidate<'_> {
+    /// The refusal to write anything, even a lock, while the members that stay are known to differ.
+    pub(crate) fn disagreement(&self) -> Option<Refusal> {
+        let differs =
+            |one: &&MemberView<'_>| self.survivors().any(|m| self.view.data_differs(one, m));
+        let names = labels(self.survivors().filter(differs));
+        let sentence = format!("these members do not all hold the same data: {names}");
+        let remedy = "Repair that first, as the health report advises.";
+        (!names.is_empty()).then(|| {
+            Refusal::new(RefusalId::HashUnequal, sentence, remedy).with(self.health_command())
+        })
+    }
 }
 
 fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {

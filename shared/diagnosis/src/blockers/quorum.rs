@@ -53,12 +53,12 @@ impl ClusterView<'_> {
     }
 
     /// A recovery needs the nodes themselves, because the API server is down without a quorum.
-    pub(crate) fn recover_with(&self, options: &str) -> String {
+    pub fn recover_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
         match self.observation.access.via {
             Via::Ssh | Via::Docker => self.commands().ours(command),
-            Via::Local if self.quorum.voters == 1 && self.separately_restored().is_empty() => {
+            Via::Local if self.quorum.voters == 1 && !self.is_divided() => {
                 self.commands().ours(command)
             }
             _ if flags.any(|flag| flag.starts_with("--docker-host")) => {

@@ -8,7 +8,14 @@ use super::{Candidate, Check};
 use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId};
 use crate::view::{MemberView, Responder};
 
-pub(super) const CHECKS: &[Check] = &[healthy, paused, other_identity, more_data, certificate];
+pub(super) const CHECKS: &[Check] = &[
+    healthy,
+    paused,
+    other_identity,
+    stranger,
+    more_data,
+    certificate,
+];
 
 fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (member, view) = (candidate.member()?, &candidate.view);
@@ -80,6 +87,25 @@ fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
                   the member list instead.";
     let update = format!("member update {} --peer-urls={}", entry.id, quote(&urls));
     Some(Refusal::new(id, sentence, remedy).with([candidate.etcdctl(&update)]))
+}
+
+fn stranger(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let (view, member) = (&candidate.view, candidate.member()?);
+    if view.responder(&candidate.target) != Responder::OtherCluster
+        || !view.serves_strangers(member)
+    {
+        return None;
+    }
+    let list = member.seen.member_list.value()?.iter();
+    let urls: Vec<_> = list.flat_map(|entry| entry.peer_urls.clone()).collect();
+    let sentence = format!(
+        "the process at the address of {} belongs to a cluster of other nodes: {}",
+        member.label(),
+        urls.join(", ")
+    );
+    let remedy = "If that cluster does not need it, stop it, rename `member` in its data directory, \
+                  and check again.";
+    Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy).with(candidate.health_command()))
 }
 
 pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {

@@ -79,6 +79,9 @@ pub struct MemberObservation {
     pub alarms: Probe<Vec<Alarm>>,
     /// HashKV at the revision common to all.
     pub hash_kv: Probe<HashKv>,
+    /// HashKV at the current revisions of the members, if those are known to hold different data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub history_hashes: Vec<HashKv>,
     /// `/health`.
     pub http_health: Probe<HttpHealth>,
     /// `/readyz?verbose` (from 3.4.29 and 3.5.11).

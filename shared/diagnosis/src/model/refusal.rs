@@ -27,6 +27,13 @@ pub struct Refusal {
     pub overridden: bool,
 }
 
+impl RefusalId {
+    /// Whether it leaves a decision to the operator, and prints the command for each answer.
+    pub fn asks_for_consent(self) -> bool {
+        matches!(self, Self::MoreDataThanHere | Self::VoterBesideOne)
+    }
+}
+
 impl Refusal {
     pub fn new(id: RefusalId, sentence: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
@@ -57,7 +64,11 @@ impl Refusal {
             hint += &format!("\n  $ {}", indented(command, 4));
         }
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
-        match &self.override_flag {
+        match self
+            .override_flag
+            .as_ref()
+            .filter(|_| self.choices.is_empty())
+        {
             Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),
             None => error,
         }

@@ -31,7 +31,7 @@ impl Evidence {
             format!("{id} ({})", names.join(", "))
         });
         let groups: Vec<_> = groups.collect();
-        (groups.len() > 1 && !self.are_restored_separately).then(|| Refusal::new(
+        (groups.len() > 1 && !self.are_restored_separately && !self.are_clusters_related).then(|| Refusal::new(
             RefusalId::ClustersDiffer,
             format!("the members' files belong to different clusters: {}", groups.join(", ")),
             "decide which cluster has the data that you need. On the other nodes, stop etcd and rename the directory `member` in its data directory",
@@ -52,11 +52,7 @@ impl Evidence {
     fn different_histories(&self) -> Option<Refusal> {
         let group = |lineage| {
             let members = self.candidates.iter().filter(|m| m.history == lineage);
-            let labels = members.map(|member| match member.database.or(member.live) {
-                Some(database) => format!("{} (revision {})", member.name, database.revision),
-                None => member.name.clone(),
-            });
-            labels.collect::<Vec<_>>().join(", ")
+            members.map(Candidate::label).collect::<Vec<_>>().join(", ")
         };
         if !self.is_divided() || self.requested.is_some() || self.snapshot.is_some() {
             return None;
@@ -72,25 +68,12 @@ impl Evidence {
         ))
     }
 
-    /// The member to suggest for `--source` when the histories differ: the one with the most data.
-    pub fn suggested_source(&self) -> Option<&Candidate> {
-        if self.different_clusters().is_some() {
-            return None;
-        }
-        self.different_histories()?;
-        let members = self.candidates.iter().enumerate().rev();
-        let usable = members.filter_map(|(position, member)| {
-            let log = member.log.filter(|_| self.replay_of(position).is_some());
-            let is_chosen = self.source().and_then(|source| source.log) == Some(position);
-            (log.is_some() || member.database.is_some()).then_some((member, is_chosen))
-        });
-        let (largest, _) = usable.clone().max_by_key(|(member, _)| member.extent)?;
-        // Within one history, the most advanced log is better than the largest database.
-        let mut chosen = usable.filter(|(_, is_chosen)| *is_chosen);
-        match chosen.next() {
-            Some((member, _)) if largest.history != Lineage::Different => Some(member),
-            _ => Some(largest),
-        }
+    /// Whether the operator has yet to choose between the members' data.
+    pub fn needs_choice(&self) -> bool {
+        self.is_split()
+            && self.requested.is_none()
+            && self.snapshot.is_none()
+            && self.different_clusters().is_none()
     }
 
     /// Whether no member with sound files is at its listed address, so that starting them is no repair.
@@ -213,7 +196,7 @@ impl Evidence {
             return Some(Refusal::new(
                 RefusalId::NoSource,
                 "the members' databases differ, and nothing shows which one is wrong",
-                "compare them with `kubectl etcd-health db DIRECTORY`, then choose one with `--source NAME`",
+                "choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted. `kubectl etcd-health db DIRECTORY` shows what each one contains",
             ));
         }
         if let Some(refusal) = self.lossy_salvage().filter(|_| !accepts_data_loss) {
@@ -233,7 +216,7 @@ impl Evidence {
             self.replay_of(*member)
                 .is_some_and(|other| self.ahead_of(other).is_empty())
         });
-        let keep = if self.is_divided() {
+        let keep = if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
         } else if unforced
             .source()
@@ -250,8 +233,13 @@ impl Evidence {
         Some(Refusal::new(
             RefusalId::NewerDataExists,
             format!(
-                "there is data on {} that the source does not contain",
-                ahead.join(", ")
+                "there is data on {} that the source {} contain",
+                ahead.join(", "),
+                if self.is_split() {
+                    "is not known to"
+                } else {
+                    "does not"
+                }
             ),
             format!("{keep}. To recover without that data, add `--accept-data-loss`"),
         ))

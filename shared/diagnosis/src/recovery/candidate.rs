@@ -42,6 +42,9 @@ pub struct Candidate {
     /// Whether it may hold writes that the other history, if there is one, does not have.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
+    /// Whether its database differs from the source's, although their logs agree.
+    #[serde(skip)]
+    pub(super) has_other_database: bool,
     /// An estimate of how much has been written to it, for comparing different histories.
     #[serde(skip)]
     pub(super) extent: u64,

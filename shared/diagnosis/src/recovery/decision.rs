@@ -19,6 +19,8 @@ pub struct Evidence {
     pub databases_disagree: bool,
     /// Whether each member has become a cluster of its own.
     pub are_restored_separately: bool,
+    /// Whether every cluster that the files belong to was made for the surveyed nodes.
+    pub are_clusters_related: bool,
     /// A reason for which raft's guarantees may not hold for these members.
     pub doubt: Option<Uncertainty>,
     /// The highest revision that a member reported before it was stopped.
@@ -123,7 +125,8 @@ impl Evidence {
                     })
                     || self.holds_every_write(log);
                 let fits = reach.contains(&applied) && is_same_history;
-                let is_related = other == member || owner.history != Lineage::Different;
+                let is_related = other == member
+                    || (owner.history != Lineage::Different && !owner.has_other_database);
                 let rank = (owner.is_database_verified, other == member, applied, other);
                 (fits && is_related).then_some(rank)
             });
@@ -139,7 +142,8 @@ impl Evidence {
         let intact = self
             .candidates
             .iter()
-            .filter(|member| member.has_sound_files && member.role == Role::Voter);
+            .filter(|member| member.has_sound_files && member.role == Role::Voter)
+            .filter(|member| self.requested.is_none() || !member.has_other_database);
         intact.max_by_key(|member| member.log.map(|log| log.end))
     }
 
@@ -259,6 +263,9 @@ impl Evidence {
         };
         self.names(|member| match end {
             _ if is_different(member) != is_source_different => member.has_own_writes,
+            _ if member.has_other_database && member.has_own_writes && self.requested.is_some() => {
+                true
+            }
             _ if source.base == BaseData::Salvaged => self.salvage.iter().any(|salvage| {
                 member.last_committed_write > salvage.applied_index
                     || databases_of(member).any(|db| db.applied_index > salvage.applied_index)

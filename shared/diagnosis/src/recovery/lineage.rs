@@ -115,8 +115,7 @@ impl MemberFacts<'_> {
                 entry.kind == EntryKind::Write && other.entry(index) != Some(entry)
             });
         }
-        // An empty database is at revision 1.
-        let has_keys = |database: &Database| database.revision > 1;
+        let has_keys = |database: &Database| database.revision > crate::view::EMPTY_REVISION;
         self.history().is_some_and(WalHistory::has_writes)
             || self.live.as_ref().is_some_and(has_keys)
             || self.sound_database().is_some_and(|db| has_keys(&db.state))

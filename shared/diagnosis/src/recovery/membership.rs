@@ -86,11 +86,12 @@ impl<'s> Membership<'s> {
         let cluster = lineages
             .reference
             .and_then(|member| cluster_of(&survey.members[member]));
-        // The members of a cluster with another id are none of this recovery's business.
+        // The members of a cluster on other nodes are not part of this recovery.
+        let are_related = survey.are_clusters_related();
         let others = members
             .filter(|(member, lineage)| {
                 *lineage == Lineage::Different
-                    && cluster_of(member).is_none_or(|id| Some(id) == cluster)
+                    && cluster_of(member).is_none_or(|id| are_related || Some(id) == cluster)
             })
             .filter_map(|(member, _)| member.sound_database());
         membership.other_entries = others
@@ -201,6 +202,29 @@ impl<'s> Membership<'s> {
             None if entry.peer_urls.is_empty() => member.name == entry.name,
             None => member.is_at(&entry.peer_urls),
         })
+    }
+
+    /// Whether any member's database lists it as a voter that no quorum has removed.
+    pub(super) fn votes_elsewhere(&self, member: &MemberFacts<'_>) -> bool {
+        let databases = self
+            .survey
+            .members
+            .iter()
+            .filter_map(MemberFacts::sound_database);
+        let removed: Vec<_> = (databases.clone().flat_map(|db| &db.removed))
+            .filter(|id| !self.was_forced_out(**id))
+            .collect();
+        databases.flat_map(|db| &db.members).any(|entry| {
+            (member.owner() == Some(entry.id) || member.is_at(&entry.peer_urls))
+                && !entry.is_learner
+                && !removed.contains(&&entry.id)
+        })
+    }
+
+    fn was_forced_out(&self, id: MemberId) -> bool {
+        let logs = self.survey.members.iter().filter_map(MemberFacts::history);
+        let mut changes = logs.flat_map(WalHistory::member_changes);
+        changes.any(|change| change.kind == ChangeKind::ForcedRemove && change.member_id == id.0)
     }
 
     fn holder_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {

@@ -5,6 +5,7 @@
 mod assess;
 mod blockers;
 mod candidate;
+mod choices;
 mod decision;
 mod lineage;
 mod loss;
@@ -17,6 +18,7 @@ mod survey;
 mod tests;
 
 pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Role};
+pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};
 pub use lineage::writes_lost_by_force;
 pub use loss::{Loss, Uncertainty};

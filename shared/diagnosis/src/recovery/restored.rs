@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Members on which a snapshot was restored separately, so that each is a cluster of its own.
+//! Members on which a snapshot was restored without the others.
 
 use etcd_files::EntryKind;
 
+use super::candidate::{Candidate, Lineage};
+use super::lineage::differ;
 use super::survey::{MemberFacts, Survey};
+use crate::view::is_made_for;
 
 impl Survey<'_> {
     /// The members whose databases list only themselves, if there are several and no other kind.
@@ -20,6 +23,53 @@ impl Survey<'_> {
         }
     }
 
+    /// Whether each cluster id belongs to a member list that was made for the nodes that were reached.
+    pub(super) fn are_clusters_related(&self) -> bool {
+        let related = self.positions(|at, member| {
+            let others = self.positions(|other, facts| other != at && facts.presence.is_reached());
+            let urls: Vec<_> = others
+                .iter()
+                .flat_map(|at| self.members[*at].peer_urls.clone())
+                .collect();
+            let list = member.database.as_ref().map(|database| &database.members);
+            let changes = member
+                .history()
+                .into_iter()
+                .flat_map(|log| log.member_changes());
+            list.is_some_and(|list| is_made_for(list, &member.peer_urls, &urls))
+                || changes
+                    .flat_map(|change| &change.peer_urls)
+                    .any(|url| urls.contains(url))
+        });
+        let cluster = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
+        let mut ids = self.members.iter().filter_map(cluster);
+        ids.all(|id| {
+            related
+                .iter()
+                .any(|at| cluster(&self.members[*at]) == Some(id))
+        })
+    }
+
+    pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
+        let databases = self.members[a]
+            .sound_database()
+            .zip(self.members[b].sound_database());
+        databases.is_some_and(|(one, other)| {
+            differ(one.state, other.state) || self.members[a].differs_from.contains(&b)
+        })
+    }
+
+    /// Whether members of one history, whose databases show no fault, answered with different data.
+    pub(super) fn have_disagreed(&self, candidates: &[Candidate]) -> bool {
+        let trusted = self.positions(|at, _| {
+            candidates[at].history == Lineage::Same && candidates[at].database.is_some()
+        });
+        let mut opponents = trusted
+            .iter()
+            .flat_map(|at| &self.members[*at].differs_from);
+        opponents.any(|other| trusted.contains(other))
+    }
+
     /// Whether a member was restored to the same revision as `source`, and has accepted no write since.
     pub(super) fn is_unchanged_copy(&self, member: usize, source: usize) -> bool {
         let (member, source) = (&self.members[member], &self.members[source]);
@@ -32,6 +82,13 @@ impl Survey<'_> {
 }
 
 impl MemberFacts<'_> {
+    /// Whether the source is known to have every write that this member has applied.
+    pub(super) fn has_only_shared_writes(&self) -> bool {
+        self.shared_revision.is_some_and(|shared| {
+            self.sound_database().is_some() && self.extent() <= shared.unsigned_abs()
+        })
+    }
+
     /// The number of writes since its restore, and its revision. A restored log starts at index 1.
     fn since_restore(&self) -> Option<(i64, i64)> {
         let log = self

@@ -39,6 +39,10 @@ pub struct MemberFacts<'a> {
     pub skips_fsync: bool,
     /// What the running process reports. It can be ahead of the files.
     pub live: Option<Database>,
+    /// The positions of the members of its cluster whose data differed from its own while both ran.
+    pub differs_from: Vec<usize>,
+    /// The revision up to which hashes showed that the requested member has all of its writes.
+    pub shared_revision: Option<i64>,
     /// Whether its data directory was read and is not empty.
     pub has_files: bool,
     pub log: Option<LogFacts<'a>>,

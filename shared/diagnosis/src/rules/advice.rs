@@ -23,7 +23,7 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        if member.listed().is_none() && !self.is_former_member(member) {
+        if member.listed().is_none() && !self.is_former_member(member) && !self.runs_apart(member) {
             return finding
                 .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
         }
@@ -64,6 +64,18 @@ impl<'a> ClusterView<'a> {
                 .remedied(procedure.text)
                 .with_commands(procedure.commands);
         }
+        let mut finding = finding.with_commands(commands);
+        let blockers = candidate.blockers();
+        let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
+        if self.may_be_restored(member) || blocked_by(RefusalId::MoreDataThanHere).is_some() {
+            finding = self.offer_own_data(finding, member);
+        }
+        if let Some(blocker) = blocked_by(RefusalId::VoterBesideOne) {
+            finding.remedy.text += &format!(
+                " One voting member is left. {} Otherwise, the replacement asks you to accept that risk.",
+                blocker.remedy
+            );
+        }
         if self.needs_ssh(member) {
             if self.node_fails_with(member) {
                 finding.remedy.text +=
@@ -71,7 +83,6 @@ impl<'a> ClusterView<'a> {
             }
             finding.remedy.text += &format!(" {SSH_USER}");
         }
-        let finding = finding.with_commands(commands);
         if member.listed().is_some() || !member.was_removed() {
             return finding;
         }
@@ -218,9 +229,14 @@ impl<'a> ClusterView<'a> {
     }
 }
 
+/// The first blocker, apart from those for which the replacement asks for consent.
 fn blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. The replacement will.
     let has_hashes = candidate.view.observation.hash_revision.is_some();
-    let mut blockers = candidate.blockers().into_iter();
+    let is_outvoted = candidate
+        .member()
+        .is_some_and(|m| candidate.view.outvoted(m).is_some());
+    let mut blockers = (candidate.blockers().into_iter())
+        .filter(|blocker| is_outvoted || !blocker.id.asks_for_consent());
     blockers.find(|blocker| has_hashes || blocker.id != RefusalId::HashUnknown)
 }

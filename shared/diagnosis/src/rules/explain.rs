@@ -64,6 +64,7 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
     let mut findings = merge_same(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
+    super::histories::fold(view, &mut findings);
     outage::fold(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
     fold_following(&mut findings);

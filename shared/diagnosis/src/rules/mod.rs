@@ -9,6 +9,7 @@ mod explain;
 mod family;
 mod grouping;
 mod histogram;
+mod histories;
 mod outage;
 mod rule;
 mod skipped;

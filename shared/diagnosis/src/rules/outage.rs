@@ -21,7 +21,7 @@ const SELF_CONTAINED: &[&str] = &[
 ];
 
 /// What each node's cluster looks like to the others after separate restores.
-const AFTER_SEPARATE_RESTORES: &[&str] = &[
+pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
     identity::ANEW.id,
     identity::FOREIGN.id,
     identity::SPLIT.id,
@@ -36,11 +36,6 @@ const AFTER_SEPARATE_RESTORES: &[&str] = &[
 ];
 
 pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    hide(
-        findings,
-        |f| f.id == addresses::RESTORED.id,
-        |f| AFTER_SEPARATE_RESTORES.contains(&f.id.as_str()),
-    );
     // The steps for a moved member include its certificates.
     let moved: Vec<_> = findings
         .iter()
@@ -98,7 +93,7 @@ fn is_self_contained(finding: &Finding) -> bool {
 }
 
 /// Lists the findings that follow as related to each cause, if there is one.
-fn hide(
+pub(super) fn hide(
     findings: &mut Vec<Finding>,
     is_cause: impl Fn(&Finding) -> bool,
     follows: impl Fn(&Finding) -> bool,

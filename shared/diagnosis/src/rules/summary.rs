@@ -2,7 +2,7 @@
 
 use crate::model::{Finding, Severity, Verdict};
 
-use super::family::{addresses, identity};
+use super::family::identity;
 use super::{ClusterView, MemberView, grouped, outage};
 
 /// One sentence for a person at three in the morning.
@@ -10,8 +10,8 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
     }
-    if let Some(restored) = findings.first().filter(|f| f.id == addresses::RESTORED.id) {
-        return restored.title.clone();
+    if let Some(division) = findings.first().filter(|_| view.is_divided()) {
+        return division.title.clone();
     }
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
         return format!("no member could serve this check: {}", cause.title);

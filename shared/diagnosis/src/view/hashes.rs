@@ -12,7 +12,8 @@ type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);
 
 /// Hashes are comparable only at the same revision and compact revision (etcd's corrupt.go).
 pub struct HashComparison<'v> {
-    /// The compared members by hash, largest group first.
+    /// The compared members, largest group first. Members with the same hash are in different
+    /// groups if their revisions show that their current data differs.
     pub groups: Vec<Group<'v>>,
     /// The members that could not be compared, each with the reason.
     pub missing: Vec<(&'v MemberView<'v>, String)>,
@@ -25,14 +26,26 @@ impl HashComparison<'_> {
         self.groups.len() > 1
     }
 
+    /// Whether the hashes themselves differ, and not only the current revisions.
+    pub(crate) fn has_several_hashes(&self) -> bool {
+        self.groups
+            .windows(2)
+            .any(|pair| pair[0].0.hash != pair[1].0.hash)
+    }
+
     /// Such as "HashKV 7 on a, b; HashKV 8 on c".
     pub fn describe(&self) -> String {
         let group = |(hash, members): &Group<'_>| {
-            format!(
-                "HashKV {} on {}",
-                hash.hash,
-                labels(members.iter().copied())
-            )
+            let names = labels(members.iter().copied());
+            match self
+                .groups
+                .iter()
+                .filter(|it| it.0.hash == hash.hash)
+                .count()
+            {
+                1 => format!("HashKV {} on {names}", hash.hash),
+                _ => format!("revision {} on {names}", members[0].revision().unwrap_or(0)),
+            }
         };
         self.groups.iter().map(group).collect::<Vec<_>>().join("; ")
     }
@@ -58,7 +71,17 @@ impl ClusterView<'_> {
             let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
             (groups.len() > 1, compared)
         });
-        let mut groups: Vec<_> = chosen.unwrap_or_default().into_values().collect();
+        let mut groups: Vec<Group<'_>> = Vec::new();
+        for (hash, members) in chosen.unwrap_or_default().into_values() {
+            for member in members {
+                let agrees =
+                    |group: &&mut Group<'_>| group.1.iter().all(|m| !self.data_differs(m, member));
+                match groups.iter_mut().find(agrees) {
+                    Some((_, group)) => group.push(member),
+                    None => groups.push((hash, vec![member])),
+                }
+            }
+        }
         groups.sort_by_key(|(_, group)| Reverse(group.len()));
         let compared: Vec<_> = groups.iter().flat_map(|(_, group)| group.clone()).collect();
         let missing = members

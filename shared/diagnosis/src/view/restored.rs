@@ -65,8 +65,25 @@ impl<'a> ClusterView<'a> {
         entries
     }
 
+    /// The nodes that are configured for this cluster but not listed in it.
+    pub fn unlisted_relatives(&self) -> Vec<ListedMember> {
+        let unlisted = self
+            .members
+            .iter()
+            .filter(|m| m.listed().is_none() && self.is_related(m) && !self.serves_strangers(m));
+        unlisted
+            .map(MemberView::target)
+            .map(|target| ListedMember {
+                name: target.name,
+                peer_urls: target.peer_urls,
+                client_urls: target.client_urls,
+                ..ListedMember::default()
+            })
+            .collect()
+    }
+
     /// Two kubeadm nodes that accept the same client certificate belong to one cluster.
-    fn belong_together(&self, one: &MemberView<'_>, other: &MemberView<'_>) -> bool {
+    pub(super) fn belong_together(&self, one: &MemberView<'_>, other: &MemberView<'_>) -> bool {
         let Some((a, b)) = one.seen.process.as_ref().zip(other.seen.process.as_ref()) else {
             return false;
         };

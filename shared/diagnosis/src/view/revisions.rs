@@ -15,10 +15,32 @@ impl ClusterView<'_> {
             .collect()
     }
 
-    /// Whether a quorum has writes that `member` has lost.
+    /// Whether a quorum that agrees on its data has writes that `member` has lost.
     pub(crate) fn has_lost_writes(&self, member: &MemberView<'_>) -> bool {
-        self.voters_ahead_of(member).len() >= self.quorum.quorum.max(1)
+        self.has_agreeing_quorum(&self.voters_ahead_of(member))
     }
+
+    /// Whether enough of these members for a quorum are not known to differ.
+    pub(super) fn has_agreeing_quorum(&self, members: &[&MemberView<'_>]) -> bool {
+        members.iter().any(|one| {
+            let agreeing = members
+                .iter()
+                .filter(|other| !self.data_differs(one, other));
+            agreeing.count() >= self.quorum.quorum
+        })
+    }
+
+    /// Whether two members of one cluster are known to hold different data now.
+    pub fn data_differs(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
+        hashes_differ(a, b) || [is_behind(a, b), is_behind(b, a)].contains(&Some(true))
+    }
+}
+
+pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
+    let hashes = a.seen.hash_kv.value().zip(b.seen.hash_kv.value());
+    hashes.is_some_and(|(a, b)| {
+        (a.revision, a.compact_revision) == (b.revision, b.compact_revision) && a.hash != b.hash
+    })
 }
 
 /// The members answer at different times, so this compares bounds. An entry raises the revision by

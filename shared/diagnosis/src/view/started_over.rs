@@ -5,6 +5,7 @@
 //! Two of three wiped members create their cluster again, with its old ids. The third member then
 //! looks stopped or corrupt, although it is the only one with the data.
 
+use super::revisions::hashes_differ;
 use super::{ClusterView, MemberView};
 use crate::model::ProcessState;
 
@@ -24,8 +25,7 @@ impl ClusterView<'_> {
 
     /// Whether any member may have data that the quorum has lost.
     pub fn may_have_started_over(&self) -> bool {
-        self.voters().any(|member| self.outvoted(member).is_some())
-            || !self.separately_restored().is_empty()
+        self.voters().any(|member| self.outvoted(member).is_some()) || self.is_divided()
     }
 
     /// Whether a stopped member can be started without a look at its files. While others have a
@@ -58,15 +58,18 @@ impl ClusterView<'_> {
             ahead.iter().any(|one| one.id() == member.id())
         };
         let (own, majority) = (member.revision()?, self.majority_revision()?);
-        let margin = REPEATED_WRITES.min(own / REPEATED_WRITES);
-        (own.saturating_sub(majority) > margin
-            && self.voters().filter(is_behind).count() >= self.quorum.quorum)
-            .then(|| {
-                format!(
-                    "{} is at revision {own}, but the majority is only at revision {majority}",
-                    member.label()
-                )
-            })
+        let behind: Vec<_> = self.voters().filter(is_behind).collect();
+        // Unless the hashes differ, it may simply have been restored from a later backup.
+        let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
+            true => REPEATED_WRITES.min(own / REPEATED_WRITES),
+            false => 0,
+        };
+        (own.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(|| {
+            format!(
+                "{} is at revision {own}, but the majority is only at revision {majority}",
+                member.label()
+            )
+        })
     }
 }
 

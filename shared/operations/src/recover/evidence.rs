@@ -9,7 +9,7 @@ use diagnosis::model::{
     ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId,
 };
 use diagnosis::recovery::{
-    Database, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey,
+    Database, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, has_quorum,
 };
 use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
 use diagnosis::view::{ClusterView, Target};
@@ -28,6 +28,11 @@ impl Recovery {
     /// Reads the files of the members that are known, and then of those that these files name.
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
         let mut unknown = self.observed_list();
+        let view = ClusterView::new(&self.observation);
+        // The list of a restored or forced member leaves out the nodes that have the other data.
+        if has_quorum(&self.observation) || view.is_divided() {
+            unknown.extend(view.unlisted_relatives());
+        }
         unknown.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));
         // Old etcd versions can leave a removed member's entry in the list.
         unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
@@ -57,6 +62,7 @@ impl Recovery {
                 }
             }
         }
+        self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
             (member.id, member.record.role) = (candidate.id, candidate.role);
@@ -152,22 +158,33 @@ impl Recovery {
     }
 
     /// The member that `--source` names may not have been found yet.
+    pub(super) fn requested(&self) -> Option<usize> {
+        self.position(self.record.choices.source.as_deref()?).ok()
+    }
+
     fn survey(&self) -> Survey<'_> {
-        let requested = self.record.choices.source.as_deref();
+        self.survey_for(self.requested())
+    }
+
+    pub(super) fn survey_for(&self, requested: Option<usize>) -> Survey<'_> {
         Survey {
-            members: self.members.iter().map(|m| self.facts(m)).collect(),
+            members: self
+                .members
+                .iter()
+                .map(|m| self.facts(m, requested))
+                .collect(),
             snapshot: self.snapshot.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
-            requested: requested.and_then(|name| self.position(name).ok()),
+            requested,
             earlier_revision: self.record.highest_revision,
         }
     }
 
-    fn facts<'a>(&self, member: &'a Member) -> MemberFacts<'a> {
+    fn facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
         let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
         let seen = member.seen(&self.observation);
         let status = seen.and_then(|seen| seen.status.value());
@@ -207,6 +224,9 @@ impl Recovery {
                 applied_index: status.raft_applied_index,
                 revision: status.header.revision,
             }),
+            differs_from: self.opponents_of(member),
+            shared_revision: (member.record.shared_revision)
+                .or_else(|| self.shared_revision(member, source?)),
             has_files: files.summary.is_some(),
             log: log_facts(member),
             database: files.database().and_then(database_facts),

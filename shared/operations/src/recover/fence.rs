@@ -23,12 +23,17 @@ enum Response {
 
 impl Recovery {
     /// A quorum is no reason to refuse if it may have formed without the cluster's data. Until the
-    /// files are read, the observation has to suggest that. Then `evidence` has to show it.
+    /// files are read, the observation or `--source` has to suggest that.
+    /// Then `evidence` has to show it.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
             Some(evidence) => evidence.is_split(),
-            None => view.may_have_started_over(),
+            None => {
+                view.may_have_started_over()
+                    || view.histories().len() > 1
+                    || self.record.choices.source.is_some()
+            }
         };
         // A single member has a quorum at any address.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
@@ -85,7 +90,8 @@ impl Recovery {
     /// The observation does not cover a member that only a snapshot or another member's files name.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(seen) = member.seen(&self.observation) {
-            return match seen.answered() || seen.peer_tls.value().is_some() {
+            return match seen.answered() || seen.cannot_log_in() || seen.peer_tls.value().is_some()
+            {
                 true => Response::Running,
                 false => Response::None,
             };
@@ -95,7 +101,7 @@ impl Recovery {
             match self
                 .context
                 .cluster
-                .client(url)
+                .connect(url)
                 .await
                 .map_err(|error| error.class())
             {
@@ -106,11 +112,13 @@ impl Recovery {
             }
         });
         let clients = self.client_urls(member).into_iter().map(async |url| {
-            let Ok(client) = self.context.cluster.client(&url).await else {
+            let Ok(client) = self.context.cluster.connect(&url).await else {
                 return Response::None;
             };
             match client.read(false).await {
                 Ok(_) => Response::HasQuorum,
+                // etcd checks the login only after a quorum has confirmed the read.
+                Err(error) if error.class() == ProbeErrorKind::Auth => Response::HasQuorum,
                 Err(_) => Response::Running,
             }
         });

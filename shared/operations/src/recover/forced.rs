@@ -1,18 +1,66 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the log of an unlisted member with the cluster's, before `node` sets that log aside.
+//! Reads the files of a member that has left the cluster, before `node` sets them aside.
 
-use diagnosis::model::{MemberId, Observation};
+use diagnosis::model::{ListedMember, MemberId, Observation};
 use diagnosis::recovery::writes_lost_by_force;
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::Located;
-use etcd_files::WalHistory;
+use etcd_files::{EntryKind, WalHistory};
 use node::Places;
 
-use super::files::{CopyDirectory, read_history};
+use super::evidence::listed;
+use super::files::{CopyDirectory, MemberFiles, read_history};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
+
+/// What the files of a member with another cluster id show. The default is that they were not read.
+#[derive(Clone, Debug, Default)]
+pub struct OtherData {
+    pub members: Vec<ListedMember>,
+    pub revision: Option<i64>,
+    /// Whether its log does not lead from an empty database to its data.
+    pub is_restored: bool,
+    /// The number of writes in its log.
+    pub writes: Option<usize>,
+}
+
+pub async fn other_data(
+    context: &Context,
+    observation: &Observation,
+    located: &Located,
+    manager: std::rc::Rc<dyn node::MemberManager>,
+) -> Option<OtherData> {
+    let machine = nodes::request(context, observation, located).discovered_node();
+    let machine = machine.and_then(|node| node.machine.ok());
+    let mut files = MemberFiles::default();
+    files
+        .check_on_node(&workspace(&ReachedNode { manager, machine }).await?)
+        .await
+        .ok()?;
+    let identity = files
+        .database()
+        .and_then(|database| database.identity.as_ref());
+    Some(OtherData {
+        members: identity
+            .iter()
+            .flat_map(|it| &it.members)
+            .map(listed)
+            .collect(),
+        revision: files.database().and_then(|database| database.revision),
+        is_restored: files
+            .log()
+            .and_then(|log| log.replay.as_ref())
+            .is_some_and(|it| !it.has_full_history),
+        writes: files.log().filter(|log| log.ending.is_whole()).map(|log| {
+            log.history
+                .entries()
+                .filter(|(_, entry)| entry.kind == EntryKind::Write)
+                .count()
+        }),
+    })
+}
 
 /// The number of writes that only the member `id` has, because `--force-new-cluster` removed it.
 /// `None` if the logs could not be read.
@@ -61,6 +109,12 @@ async fn read_log(
     node: ReachedNode,
     copies: &CopyDirectory,
 ) -> Option<WalHistory> {
+    read_history(context, &workspace(&node).await?, copies)
+        .await
+        .ok()?
+}
+
+async fn workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
     let places = Places {
         data_dir: view.data.data_dir,
@@ -69,6 +123,10 @@ async fn read_log(
     };
     let container = node.manager.container().await.ok()?;
     let is_container = container.is_some();
-    let workspace = Workspace::new(container.or(node.machine)?, is_container, places, "");
-    read_history(context, &workspace, copies).await.ok()?
+    Some(Workspace::new(
+        container.or(node.machine.clone())?,
+        is_container,
+        places,
+        "",
+    ))
 }

@@ -268,7 +268,10 @@ impl Member {
         let entry = listed.find(|(entry, seen)| {
             self.is_at(&entry.peer_urls) || self.is_at(&advertised(entry, seen).peer_urls)
         });
-        entry.map(|(_, seen)| seen)
+        entry.map(|(_, seen)| seen).or_else(|| {
+            let mut answering = observation.members.iter().filter(|seen| seen.answered());
+            answering.find(|seen| self.is_at(&Target::of(None, seen.process.as_ref()).peer_urls))
+        })
     }
 
     pub fn reached(&self) -> Result<(&Node, &Workspace), ShownError> {

@@ -13,6 +13,7 @@ mod evidence;
 mod fence;
 mod files;
 mod forced;
+mod histories;
 mod inspect;
 mod join;
 mod lost_member;
@@ -30,6 +31,6 @@ mod salvaging;
 mod steps;
 mod workspace;
 
-pub(crate) use forced::unreplicated_writes;
+pub(crate) use forced::{OtherData, other_data, unreplicated_writes};
 pub use operation::Recovery;
 pub use record::Choices;

@@ -3,7 +3,6 @@
 //! Chooses the source and the first member, and builds the plan that the user confirms.
 
 use base::error::ShownError;
-use base::shell::quote;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
 use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
@@ -125,13 +124,8 @@ impl Recovery {
     pub(crate) fn choose(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_is_needed(evidence)?;
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
-        if let Some((refusal, member)) = blocker.clone().zip(evidence.suggested_source()) {
-            let name = quote(&member.name);
-            let remedy = format!("{}. {name} appears to have the most data", refusal.remedy);
-            let command = format!("recover --dry-run --source {name}");
-            return refuse(
-                Refusal { remedy, ..refusal }.with([self.context.options.command(&command)]),
-            );
+        if let Some(refusal) = self.choice_refusal(evidence) {
+            return refuse(refusal);
         }
         let servers = self.members.iter().flat_map(|member| &member.server);
         if let Some(refusal) = distributions::refusal(&self.observation, evidence, servers) {
@@ -145,15 +139,7 @@ impl Recovery {
             ));
         }
         let blocker = self.with_salvage_advice(blocker, evidence);
-        let blocker = blocker.map(|refusal| match &self.record.choices.source {
-            Some(source)
-                if evidence.are_restored_separately && refusal.id == RefusalId::NewerDataExists =>
-            {
-                let command = format!("recover --source {} --accept-data-loss", quote(source));
-                refusal.with([self.context.options.command(&command)])
-            }
-            _ => refusal,
-        });
+        let blocker = blocker.map(|refusal| self.with_consent(refusal));
         if let Some(refusal) = self.foreign_database().or(blocker) {
             return refuse(refusal);
         }

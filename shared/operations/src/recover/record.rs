@@ -55,6 +55,9 @@ pub(crate) struct MemberRecord {
     /// When its log had last been written at the time the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
+    /// The revision up to which hashes showed that the source has all of its writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_revision: Option<i64>,
 }
 
 /// The data that the new cluster starts with.

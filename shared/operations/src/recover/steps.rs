@@ -53,7 +53,11 @@ impl Recovery {
 
     pub(super) async fn stop(&mut self) -> Result<(), Failure> {
         // The quorum may have returned while the user was reading the plan.
-        self.observation = self.context.cluster.observe_members(false).await?;
+        self.observation = match self.evidence()?.is_split() {
+            // The members are then not one cluster, and only their hashes may show that.
+            true => self.context.cluster.observe_fully().await?,
+            false => self.context.cluster.observe_members(false).await?,
+        };
         let evidence = self.evidence()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_unreached_are_silent().await?;

@@ -32,6 +32,8 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
+    /// What its files showed before the run began, if they have another cluster id.
+    pub(crate) other_data: Option<crate::recover::OtherData>,
     /// `None` until the run has begun.
     pub earlier: Option<UnfinishedRun>,
 }

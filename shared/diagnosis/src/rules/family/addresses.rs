@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use base::shell::quote;
-
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{Move, is_loopback, labels};
@@ -84,41 +82,11 @@ fn describe(member: &MemberView<'_>, moved: &Move) -> Finding {
 
 fn restored(view: &ClusterView<'_>) -> Option<Finding> {
     let members = view.separately_restored();
-    let newest = members
-        .iter()
-        .rev()
-        .max_by_key(|member| member.revision())?;
+    members.first()?;
     let cause = format!(
         "{} each list only themselves, as they do after separate restores, and their data diverges \
          with every write",
         labels(members.iter().copied())
     );
-    let mut finding = RESTORED.finding(Subject::Cluster, cause);
-    for member in &members {
-        let revision = format!("revision {}", member.revision().unwrap_or(0));
-        finding = finding.shown_by(format!("status of {}", member.label()), revision);
-    }
-    // A member that does not answer may have the newest data.
-    if view.members_to_reunite().len() > members.len() {
-        return Some(finding.with_command(view.recover_command()));
-    }
-    let source = newest.configured_name();
-    let text = format!(
-        "Recover one cluster from {source}, which has the highest revision. Writes cannot be \
-         merged, so if another member has some of its own, the command names it and stops until \
-         you accept that loss. The data of every member is set aside, not deleted."
-    );
-    let command = view.recover_with(&format!(" --source {}", quote(source)));
-    Some(finding.remedied(text).with_command(command))
-}
-
-impl<'a> MemberView<'a> {
-    fn configured_name(&self) -> &'a str {
-        let name = self
-            .seen
-            .process
-            .as_ref()
-            .and_then(|p| p.config.get("name"));
-        name.unwrap_or(self.label())
-    }
+    Some(RESTORED.finding(Subject::Cluster, cause))
 }

@@ -38,10 +38,10 @@ pub(crate) const HASH: Rule = Rule {
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "Clients read different data depending on the member. etcd does not repair this.",
     remedy: "Save a snapshot of each member. Stop the members in the minority, then replace them. \
-             Without a majority, compare the snapshots before you remove anything.",
+             Without a majority, choose the data to keep with `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
-const REVISION: Rule = Rule {
+pub(crate) const REVISION: Rule = Rule {
     id: "revision-mismatch",
     title: "a member has applied the same entries but has a lower revision",
     severity: Severity::Critical,
@@ -52,7 +52,7 @@ const REVISION: Rule = Rule {
     meaning: "A disk lost writes, or a member applied entries twice. Clients read different data \
               depending on the member. etcd does not repair this.",
     remedy: "Save a snapshot of each member. Replace a member that is behind a majority. \
-             Otherwise, compare the snapshots before you remove anything.",
+             Otherwise, choose the data to keep with `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
 const NOT_COMPARED: Rule = Rule {
@@ -141,7 +141,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
     let hashes = view.compare_hashes(|_| true);
-    let (_, largest) = hashes.groups.first().filter(|_| hashes.differs())?;
+    let (_, largest) = hashes
+        .groups
+        .first()
+        .filter(|_| hashes.has_several_hashes())?;
     let cause = match labels(hashes.minority.clone()).as_str() {
         "" => "the members hold different data, and no majority agrees".to_owned(),
         names => format!(
@@ -178,10 +181,10 @@ fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
 
 fn revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
-    let minority = view.compare_hashes(|_| true).minority;
+    let hashes = view.compare_hashes(|_| true);
     // Another rule reports a member that is ahead of the whole majority.
     if ahead.iter().all(|other| view.outvoted(other).is_some())
-        || minority.iter().any(|m| m.id() == member.id())
+        || (hashes.has_several_hashes() && hashes.minority.iter().any(|m| m.id() == member.id()))
     {
         return None;
     }

@@ -34,14 +34,14 @@ pub(crate) const FOREIGN: Rule = Rule {
     condition: "a linearizable read succeeds, but its cluster id differs from that of the member \
                 list",
     authority: "etcd response header",
-    meaning: "The process formed its own cluster, usually by starting with an empty data \
-              directory and --initial-cluster-state=new. `etcdctl endpoint health` reports it as \
-              healthy, but it has none of the data.",
+    meaning: "The process formed its own cluster, after a snapshot was restored on this node alone, \
+              or after a start with an empty data directory and --initial-cluster-state=new. \
+              `etcdctl endpoint health` reports it as healthy, but its data differs.",
     remedy: "Replace the member. Its data is kept. Do not let clients write to it meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 /// Shares its id with the log signature: both say the same, one from outside, one from inside.
-pub(super) const MISMATCH: Rule = Rule {
+pub(crate) const MISMATCH: Rule = Rule {
     id: "cluster-id-mismatch",
     title: "the member has a different cluster id",
     severity: Severity::Degraded,
@@ -109,7 +109,7 @@ pub(crate) const SPLIT: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 
-const OUTVOTED: Rule = Rule {
+pub(crate) const OUTVOTED: Rule = Rule {
     id: "majority-started-over",
     title: "the majority may have lost its data",
     severity: Severity::Critical,
@@ -124,6 +124,9 @@ const OUTVOTED: Rule = Rule {
              member has no data, start it.",
     reference: "docs/guides/recover.md",
 };
+
+/// The id that etcd derives from its default peer URL and token.
+const DEFAULT_CLUSTER: ClusterId = ClusterId(0xcdf8_1819_4e3a_8c32);
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(cluster) = view.observation.cluster_id else {
@@ -142,7 +145,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
             let finding = OUTVOTED.finding(member.subject(), cause);
             let finding = finding.shown_by("status of the majority", revision);
-            findings.push(finding.with_command(view.recover_command()));
+            findings.push(match member.is_own && view.histories().len() > 1 {
+                true => view.advise_histories(finding),
+                false => finding.with_command(view.recover_command()),
+            });
         }
         let Some(header) = member.seen.header() else {
             continue;
@@ -227,7 +233,14 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
             first.cluster_id
         )
     };
-    let finding = TWO_CLUSTERS.finding(Subject::Cluster, cause);
+    let mut finding = TWO_CLUSTERS.finding(Subject::Cluster, cause);
+    if let Some((member, _)) = strangers.iter().find(|(m, _)| view.runs_apart(m)) {
+        let remedy = format!(
+            "Add {} to the cluster again. Its data is kept.",
+            member.label()
+        );
+        finding = view.advise_replacement(finding.remedied(remedy), member);
+    }
     Some(strangers.iter().fold(finding, |finding, (member, header)| {
         let known = member.seen.member_list.value().map_or(0, Vec::len);
         finding.shown_by(
@@ -247,19 +260,7 @@ pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>
     let cluster = member.seen.header().map(|header| header.cluster_id);
     member.listed().is_none()
         && cluster.is_some()
-        && (cluster != view.observation.cluster_id || has_own_quorum(view, member))
-}
-
-/// Whether it has a quorum of its own, by a list that names none of the members. One that was added or
-/// removed a moment ago knows the others.
-fn has_own_quorum(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    let has_quorum = member.seen.linearizable_read.value().is_some();
-    let own = member.seen.member_list.value();
-    let knows_nobody = own.is_some_and(|own| {
-        let mut listed = view.listed().map(|(listed, _)| listed.id);
-        !own.is_empty() && !listed.any(|id| own.iter().any(|member| member.id == id))
-    });
-    has_quorum && knows_nobody
+        && (cluster != view.observation.cluster_id || view.has_own_quorum(member))
 }
 
 fn other_cluster(
@@ -281,7 +282,9 @@ fn other_cluster(
         Some(n) => format!("a different cluster of {n} members responds at its address"),
         None => "it was started as a member of another cluster".to_owned(),
     };
-    if let Some(why) = explain_cluster_id(member, expected, header.cluster_id) {
+    if header.cluster_id == DEFAULT_CLUSTER && view.may_be_restored(member) {
+        cause.push_str("; it has the id that `snapshot restore` gives without `--initial-cluster`");
+    } else if let Some(why) = explain_cluster_id(member, expected, header.cluster_id) {
         cause.push_str("; ");
         cause.push_str(&why);
     }

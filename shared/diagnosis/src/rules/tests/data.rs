@@ -75,7 +75,7 @@ fn without_a_majority_nobody_is_blamed() {
             .remedy
             .commands
             .iter()
-            .any(|c| c.contains("etcd-replace"))
+            .any(|c| c.contains("etcd-replace node"))
     );
     // Two of five against one of five: two do not answer, so three of five are not known.
     let mut observation = with_hashes(5, &[(3, 7)]);

@@ -94,7 +94,7 @@ fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
 }
 
 #[test]
-fn a_stranger_with_more_data_is_not_to_be_replaced_nor_one_of_two_namesakes() {
+fn a_member_with_more_data_needs_a_choice_and_a_namesake_is_not_replaced() {
     let mut stranger = cluster(3);
     let member = at(&mut stranger, 2);
     in_cluster(member, ClusterId(0xbad), MemberId(0xbad2));
@@ -103,15 +103,19 @@ fn a_stranger_with_more_data_is_not_to_be_replaced_nor_one_of_two_namesakes() {
     if let Probe::Answered { value, .. } = &mut at(&mut stranger, 2).linearizable_read {
         value.header.revision = 5000;
     }
-    for (observation, why) in [
-        (stranger, "(more-data-than-here)"),
-        (namesakes, "are both named \"etcd-n2\""),
-    ] {
-        let finding = findings(observation).remove(0);
-        assert_eq!(finding.id, "foreign-cluster");
-        assert!(finding.remedy.text.contains(why), "{finding:?}");
-        assert!(finding.remedy.commands.is_empty(), "{finding:?}");
-    }
+    let choices = findings(stranger).remove(0).remedy.choices;
+    assert!(
+        choices[0]
+            .text()
+            .ends_with("only on etcd-n2 (revision 5000).")
+    );
+    assert!(!choices[0].commands[0].contains("--even-if"));
+    let remedy = findings(namesakes).remove(0).remedy;
+    assert!(
+        remedy.text.contains("are both named \"etcd-n2\""),
+        "{remedy:?}"
+    );
+    assert!(remedy.commands.is_empty(), "{remedy:?}");
 }
 
 #[test]
@@ -287,12 +291,15 @@ fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replac
     member.linearizable_read = answered(crate::model::ReadProbe { header: far.header });
     member.status = answered(far);
 
-    for observation in [never_joined, ahead] {
+    for (observation, command) in [
+        (never_joined, "recover --dry-run"),
+        (ahead, "recover --source etcd-n3"),
+    ] {
         let found = findings(observation);
         assert_eq!(found[0].id, "majority-started-over");
         let commands: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
         assert!(
-            matches!(commands[..], [only] if only.contains("recover --dry-run")),
+            matches!(commands[..], [only] if only.contains(command)),
             "{commands:?}"
         );
     }

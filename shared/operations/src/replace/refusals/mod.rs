@@ -3,6 +3,7 @@
 //! The cluster's blockers, and the refusals that need facts from the target's node.
 
 pub(crate) mod certificate;
+mod consent;
 mod node;
 mod target;
 
@@ -16,7 +17,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
     let mut found: Vec<_> = [
         target::check(state, &candidate),
-        target::unreplicated_writes(state, options),
+        consent::own_writes(state),
         node::another_run(state, options),
         node::version(state, &candidate),
         node::unsupported_flags(state),
@@ -52,7 +53,10 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
             refusal.commands.push(state.node.words.unfreeze.clone());
         }
     }
-    options.mark_overridden(found)
+    let found = found
+        .into_iter()
+        .map(|it| consent::with_choices(it, state, options));
+    options.mark_overridden(found.collect())
 }
 
 /// Adds to `found` what forbids stopping the member and renaming its data, if its node was reached.

@@ -42,7 +42,9 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
         ),
         None => (
             other_member(state, candidate)?,
-            "Check that you named the right node, and that nobody changed its etcd configuration.",
+            "Check that you named the right node, and that nobody changed its etcd configuration. If \
+             nothing needs that data, stop etcd there, rename `member` in its data directory, and \
+             run this command again.",
         ),
     };
     let sentence = format!(
@@ -52,24 +54,10 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
     Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy))
 }
 
-pub(super) fn unreplicated_writes(
-    state: &ReplacementState,
-    options: &engine::Options,
-) -> Option<Refusal> {
-    let (count, name) = (
-        state.unreplicated_writes,
-        base::shell::quote(&state.target.name),
-    );
-    let sentence = format!(
-        "`--force-new-cluster` removed {name}, and its log has {} that the running cluster lacks",
-        base::human::counted(count as u64, "write")
-    );
-    let remedy = format!(
-        "Clients may have been told that those writes succeeded. To keep them, stop the running \
-         members and run `{}`, which shows what that would lose instead.",
-        options.command(&format!("recover --dry-run --source {name}"))
-    );
-    (count > 0).then(|| Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
+/// A run that has locked the node passed these checks before it stopped the member or moved its data.
+fn has_passed(state: &ReplacementState) -> bool {
+    let lock = state.node.lock.as_ref().zip(state.earlier.as_ref());
+    lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
 /// The evidence against a process that neither the list nor its data ties to this cluster.
@@ -79,9 +67,7 @@ fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<Str
         .listed()
         .flat_map(|(e, _)| e.peer_urls.clone())
         .collect();
-    // A run that has locked the node passed this check before it moved the data.
-    let lock = node.lock.as_ref().zip(state.earlier.as_ref());
-    if lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
+    if has_passed(state)
         || state.target.is_at(&listed)
         || node.data.identity.is_some_and(|id| id.cluster == cluster)
     {
@@ -127,9 +113,19 @@ fn other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<S
             .find(|m| m.id() == identity.member)?;
         return Some(format!("its data belongs to member {}", other.label()));
     }
-    // A cluster that the process bootstrapped by mistake can be set aside, unless it has other members.
-    let is_own = state.process_state() == ProcessState::RunningForeign
-        || state.node.own_bootstrap_cluster() == Some(identity.cluster);
+    // A restore or a mistaken start on this cluster's nodes gives the data another cluster id.
+    let live = state.target_seen().filter(|seen| {
+        seen.header()
+            .is_some_and(|h| h.cluster_id == identity.cluster)
+    });
+    let list = (live.and_then(|seen| seen.member_list.value()))
+        .or(state.other_data.as_ref().map(|data| &data.members));
+    if has_passed(state)
+        || list.is_some_and(|list| candidate.view.is_list_of_these_nodes(list, &state.target))
+    {
+        return None;
+    }
+    let is_own = state.node.own_bootstrap_cluster() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
         headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);

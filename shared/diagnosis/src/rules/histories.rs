@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Advice for members that hold different histories. Only the operator knows which one to keep, so
+//! each is a choice that says what it loses.
+
+use base::human::counted;
+use base::shell::quote;
+
+use super::family::{addresses, consistency, identity};
+use super::outage::{AFTER_SEPARATE_RESTORES, hide};
+use crate::model::{Choice, Finding, Remedy, Severity, Subject};
+use crate::view::{ClusterView, History, MemberView};
+
+/// The findings that show different histories, the most specific first.
+const SIGNS: &[&str] = &[
+    addresses::RESTORED.id,
+    identity::SPLIT.id,
+    identity::TWO_CLUSTERS.id,
+    identity::FOREIGN.id,
+    identity::MISMATCH.id,
+    consistency::HASH.id,
+    consistency::REVISION.id,
+    identity::OUTVOTED.id,
+];
+
+const CHOOSE: &str = "Keep clients from writing, and choose which data to keep, because writes \
+                      cannot be merged. The other data is set aside, not deleted.";
+
+/// Without a majority, no member can be blamed. One finding about the cluster replaces the others.
+pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    if !view.is_divided() {
+        return;
+    }
+    let position = SIGNS
+        .iter()
+        .find_map(|id| findings.iter().position(|f| f.id == *id));
+    let mut finding = match position {
+        Some(position) => findings.remove(position),
+        None => identity::SPLIT.finding(Subject::Cluster, ""),
+    };
+    let histories = view.histories();
+    if let [only] = &histories[..] {
+        finding.cause = format!(
+            "{} was restored as a cluster of its own, without the others",
+            only.names()
+        );
+    } else if finding.id != addresses::RESTORED.id {
+        consistency::HASH.title.clone_into(&mut finding.title);
+        let groups: Vec<_> = histories.iter().map(History::names).collect();
+        finding.cause = format!(
+            "no majority of one working cluster agrees on the data ({}), as after separate \
+             restores or forced starts",
+            groups.join(" against ")
+        );
+    }
+    (finding.subject, finding.severity) = (Subject::Cluster, Severity::Critical);
+    finding.rank = addresses::RESTORED.rank;
+    finding
+        .evidence
+        .retain(|it| it.source.starts_with("HashKV"));
+    for history in &histories {
+        let revision = format!("revision {}", history.revision());
+        finding = finding.shown_by(format!("status of {}", history.names()), revision);
+    }
+    // A repair of a single member would choose a history without saying so.
+    for other in findings.iter_mut().filter(|f| {
+        f.remedy
+            .all_commands()
+            .any(|c| c.contains("etcd-replace node"))
+    }) {
+        other.remedy = Remedy::new("Choose which data to keep first.", []);
+    }
+    let finding = view.advise_histories(finding);
+    findings.push(finding.clone());
+    let effects = [SIGNS, AFTER_SEPARATE_RESTORES, &[addresses::MOVED.id]].concat();
+    hide(
+        findings,
+        |f| *f == finding,
+        |f| *f != finding && effects.contains(&f.id.as_str()),
+    );
+}
+
+impl ClusterView<'_> {
+    /// Offers a recovery from each history.
+    pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
+        let histories = self.histories();
+        let answering = self.members.iter().filter(|m| m.seen.answered()).count();
+        if self.silent_relatives().next().is_some() || self.members_to_reunite().len() > answering {
+            let text = format!(
+                "{CHOOSE} A member that does not answer may have the newest data. The dry run reads \
+                 the files of all members, and prints each choice with what it loses."
+            );
+            finding.remedy = Remedy::new(text, [self.recover_command()]);
+            return finding;
+        }
+        let choices = histories.iter().map(|history| self.recovery_from(history));
+        finding.remedied(self.introduction()).with_choices(choices)
+    }
+
+    /// Makes the replacement that `finding` advises one choice, and the member's own data the other.
+    pub(super) fn offer_own_data(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
+        let (histories, name) = (self.histories(), member.label());
+        let label = format!("Keep the data of the running cluster, and replace {name}.");
+        let replace = Choice::new(label, finding.remedy.commands.clone());
+        let own = histories.iter().find(|history| history.has(member));
+        let main = histories.iter().find(|history| history.source().is_own);
+        let (text, choices) = match own.zip(main) {
+            Some((own, main)) => (
+                self.introduction(),
+                [
+                    replace.losing(loss(main, [own].into_iter())),
+                    self.recovery_from(own),
+                ],
+            ),
+            None => (
+                CHOOSE.to_owned(),
+                [
+                    replace.losing(format!("any writes that only {name} has")),
+                    self.recovery(member, name)
+                        .losing("any writes that only the running cluster has"),
+                ],
+            ),
+        };
+        finding.remedied(text).with_choices(choices)
+    }
+
+    fn introduction(&self) -> String {
+        match self.histories().split_first() {
+            Some((newest, others)) if others.iter().all(|other| newest.contains(other)) => format!(
+                "The data of {} includes every write to a key that the other running members have, \
+                 so use it as the source unless you want to go back to older data. {CHOOSE}",
+                newest.names()
+            ),
+            _ => CHOOSE.to_owned(),
+        }
+    }
+
+    fn recovery_from(&self, history: &History<'_>) -> Choice {
+        let histories = self.histories();
+        let others = histories
+            .iter()
+            .filter(|other| !other.has(history.source()));
+        let data = format!("{} (revision {})", history.names(), history.revision());
+        self.recovery(history.source(), &data)
+            .losing(loss(history, others))
+    }
+
+    fn recovery(&self, source: &MemberView<'_>, data: &str) -> Choice {
+        Choice::new(
+            format!("Put the data of {data} on every member, which restarts them all."),
+            [self.recover_with(&format!(" --source {}", quote(&source.target().name)))],
+        )
+    }
+}
+
+fn loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h History<'h>>) -> String {
+    let describe = |other: &History<'_>| match other.contains(kept) {
+        true => {
+            let count = counted(other.revision().abs_diff(kept.revision()), "later revision");
+            format!("{count} on {}", other.names())
+        }
+        false => format!(
+            "any writes that are only on {} (revision {})",
+            other.names(),
+            other.revision()
+        ),
+    };
+    let lost: Vec<_> = others
+        .filter(|other| !kept.contains(other))
+        .map(describe)
+        .collect();
+    match lost.is_empty() {
+        true => "no write to a key".to_owned(),
+        false => lost.join(", and "),
+    }
+}

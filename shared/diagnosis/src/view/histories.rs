@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which running members hold the same data, after some were restored, forced or wiped.
+
+use std::cmp::Reverse;
+
+use super::health::lists_only_itself;
+use super::{ClusterView, MemberView, Target, bootstrap_ids, hosts, is_loopback, labels};
+use crate::model::{ClusterId, ListedMember, ProbeErrorKind};
+
+/// The revision of a database to which nothing was ever written.
+pub(crate) const EMPTY_REVISION: i64 = 1;
+
+/// Running members whose data is not known to differ. There is at least one.
+#[derive(Clone, Debug)]
+pub struct History<'v>(Vec<&'v MemberView<'v>>);
+
+impl<'v> History<'v> {
+    pub fn members(&self) -> &[&'v MemberView<'v>] {
+        &self.0
+    }
+
+    /// The most advanced member.
+    pub(crate) fn source(&self) -> &'v MemberView<'v> {
+        self.0[0]
+    }
+
+    pub fn revision(&self) -> i64 {
+        self.source().revision().unwrap_or(0)
+    }
+
+    pub(crate) fn names(&self) -> String {
+        let mut members = self.0.clone();
+        members.sort_by_key(|member| member.label());
+        labels(members)
+    }
+
+    pub(crate) fn has(&self, member: &MemberView<'_>) -> bool {
+        self.0.iter().any(|own| std::ptr::eq(own.seen, member.seen))
+    }
+
+    /// Whether its hash at the current revision of `other` shows that it has all of those writes.
+    pub fn contains(&self, other: &History<'_>) -> bool {
+        let hash = |history: &History<'_>| {
+            let mut hashes = history.source().seen.history_hashes.iter();
+            hashes
+                .find(|hash| hash.revision == other.revision())
+                .copied()
+        };
+        // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
+        other.source().seen.linearizable_read.value().is_some()
+            && hash(self).zip(hash(other)).is_some_and(|(own, theirs)| {
+                (own.hash, own.compact_revision) == (theirs.hash, theirs.compact_revision)
+                    && theirs.header.revision == theirs.revision
+            })
+    }
+}
+
+/// Whether a member list that was found on a node was made for this cluster's nodes. It must name
+/// one of the `other` nodes, or only the node itself, which a restore lists at localhost by default.
+pub fn is_made_for(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
+    let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
+    list.iter()
+        .flat_map(|entry| &entry.peer_urls)
+        .any(|url| other.contains(url))
+        || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
+}
+
+impl<'a> ClusterView<'a> {
+    /// The histories that hold any data, the highest revision first.
+    pub fn histories(&self) -> Vec<History<'_>> {
+        let mut members: Vec<_> = (self.members.iter())
+            .filter(|m| (m.is_own && m.is_voter()) || self.runs_apart(m))
+            .filter(|m| m.revision() > Some(EMPTY_REVISION))
+            .collect();
+        members.sort_by_key(|m| (Reverse(m.revision()), m.label()));
+        let mut histories: Vec<History<'_>> = Vec::new();
+        for member in members {
+            let fits =
+                |history: &&mut History<'_>| history.0.iter().all(|m| self.may_agree(m, member));
+            match histories.iter_mut().find(fits) {
+                Some(history) => history.0.push(member),
+                None => histories.push(History(vec![member])),
+            }
+        }
+        histories
+    }
+
+    fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
+        let is_one_cluster = (a.is_own && b.is_own)
+            || (a.is_own == b.is_own
+                && a.cluster() == b.cluster()
+                && !lists_only_itself(a.seen)
+                && !lists_only_itself(b.seen));
+        is_one_cluster && !self.data_differs(a, b)
+    }
+
+    /// Whether a node of this cluster answers as part of another cluster on the same nodes.
+    pub(crate) fn runs_apart(&self, member: &MemberView<'_>) -> bool {
+        let is_separate = member.cluster() != self.observation.cluster_id
+            || lists_only_itself(member.seen)
+            || self.has_own_quorum(member);
+        member.seen.answered()
+            && !member.is_own
+            && is_separate
+            && self.is_related(member)
+            && !self.serves_strangers(member)
+    }
+
+    /// Whether it has a quorum of its own, with a list that names none of the members. One that was
+    /// added or removed a moment ago knows the others.
+    pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
+        let list = member.seen.member_list.value();
+        member.seen.linearizable_read.value().is_some()
+            && list.is_some_and(|list| {
+                !list.is_empty() && list.iter().all(|entry| self.member(entry.id).is_none())
+            })
+    }
+
+    /// Whether it is listed, or is configured as one cluster with a listed member.
+    pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
+        member.listed().is_some() || self.listed().any(|(_, m)| self.belong_together(member, m))
+    }
+
+    /// Whether it answers with the member list of a cluster on other nodes.
+    pub(crate) fn serves_strangers(&self, member: &MemberView<'_>) -> bool {
+        let list = member.seen.member_list.value();
+        member.cluster() != self.observation.cluster_id
+            && list.is_some_and(|list| !self.is_list_of_these_nodes(list, &member.target()))
+    }
+
+    /// Whether `list`, which was found on the target's node, was made for this cluster's nodes.
+    pub fn is_list_of_these_nodes(&self, list: &[ListedMember], target: &Target) -> bool {
+        let related = self.members.iter().filter(|m| self.is_related(m));
+        let mut others: Vec<_> = related.flat_map(|m| m.target().peer_urls).collect();
+        others.retain(|url| !target.peer_urls.contains(url));
+        is_made_for(list, &target.peer_urls, &others)
+    }
+
+    /// Whether a member has data that may have been restored on purpose. A member that was restored
+    /// with another token never answers, so only its log shows that.
+    pub(crate) fn may_be_restored(&self, member: &MemberView<'_>) -> bool {
+        if member.seen.answered() {
+            return self.runs_apart(member) && member.revision() > Some(EMPTY_REVISION);
+        }
+        let created = member
+            .seen
+            .process
+            .as_ref()
+            .and_then(|p| bootstrap_ids(&p.config));
+        let logged = member.logged_cluster();
+        ![
+            None,
+            self.observation.cluster_id,
+            created.map(|ids| ids.cluster),
+        ]
+        .contains(&logged)
+    }
+
+    /// Whether the nodes hold several histories, and no working majority agrees on one of them.
+    pub fn is_divided(&self) -> bool {
+        let histories = self.histories();
+        let is_majority = |history: &History<'_>| {
+            let healthy = history.0.iter().filter(|m| m.health.is_healthy());
+            healthy.count() >= self.quorum.quorum.max(2)
+        };
+        match &histories[..] {
+            [] => false,
+            [only] => self.is_restored_alone(only.source()),
+            _ => !histories.iter().any(is_majority),
+        }
+    }
+
+    /// Whether the only running member was restored with the default URL, which no member can join.
+    fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
+        let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
+        lists_only_itself(member.seen)
+            && member
+                .listed()
+                .is_some_and(|entry| is_local(&entry.peer_urls))
+            && !is_local(&member.target().peer_urls)
+            && self.silent_relatives().next().is_some()
+    }
+
+    /// The nodes of this cluster whose data only their files can show.
+    pub(crate) fn silent_relatives(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.members
+            .iter()
+            .filter(|m| !m.seen.answered() && self.is_related(m))
+    }
+
+    /// The endpoints and revisions whose hashes show whether one history contains another.
+    pub fn hashes_to_request(&self) -> Vec<(String, i64)> {
+        let mut histories = self.histories();
+        // etcd keeps computing a hash after a timeout, and delays writes meanwhile.
+        histories.retain(|history| {
+            let error = history.source().seen.hash_kv.error();
+            error.is_none_or(|error| error.kind != ProbeErrorKind::NoAnswer)
+        });
+        let mut requests = Vec::new();
+        for (position, newer) in histories.iter().enumerate() {
+            for older in &histories[position + 1..] {
+                let endpoints = [newer, older].map(|it| it.source().endpoint().to_owned());
+                requests.extend(endpoints.map(|endpoint| (endpoint, older.revision())));
+            }
+        }
+        requests.sort();
+        requests.dedup();
+        requests
+    }
+}
+
+impl MemberView<'_> {
+    /// The cluster as part of which it answers.
+    fn cluster(&self) -> Option<ClusterId> {
+        Some(self.seen.header()?.cluster_id)
+    }
+
+    fn logged_cluster(&self) -> Option<ClusterId> {
+        let diagnosis = &self.log()?.diagnosis;
+        let rejected = diagnosis
+            .cause
+            .as_ref()
+            .and_then(|it| it.captured.get("local_cluster"));
+        diagnosis
+            .identity
+            .cluster_id
+            .as_ref()
+            .or(rejected)?
+            .parse()
+            .ok()
+    }
+
+    /// The name and URLs with which it is started.
+    pub fn target(&self) -> Target {
+        Target::of(self.listed(), self.seen.process.as_ref())
+    }
+}

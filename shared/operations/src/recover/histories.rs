@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a recovery adds when the members hold different data: the comparison of the running
+//! members, and the commands with which the operator chooses and consents.
+
+use base::shell::quote;
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::recovery::{Evidence, choices};
+use diagnosis::view::{ClusterView, History};
+
+use super::Recovery;
+use super::member::Member;
+use super::record::Choices;
+
+impl Recovery {
+    fn history_of<'h, 'v>(
+        &self,
+        histories: &'h [History<'v>],
+        member: &Member,
+    ) -> Option<&'h History<'v>> {
+        let seen = member.seen(&self.observation)?;
+        histories
+            .iter()
+            .find(|history| history.members().iter().any(|m| std::ptr::eq(m.seen, seen)))
+    }
+
+    /// The positions of the members that answer with other data than `member`.
+    pub(super) fn opponents_of(&self, member: &Member) -> Vec<usize> {
+        let view = ClusterView::new(&self.observation);
+        let histories = view.histories();
+        let own = self.history_of(&histories, member);
+        let differs = |other: &usize| {
+            let theirs = self.history_of(&histories, &self.members[*other]);
+            own.zip(theirs).is_some_and(|(a, b)| !std::ptr::eq(a, b))
+        };
+        (0..self.members.len()).filter(differs).collect()
+    }
+
+    /// The revision of `member`, if hashes show that `source` has all of its writes.
+    pub(super) fn shared_revision(&self, member: &Member, source: usize) -> Option<i64> {
+        let view = ClusterView::new(&self.observation);
+        let histories = view.histories();
+        let own = self.history_of(&histories, member)?;
+        let source = self.history_of(&histories, &self.members[source])?;
+        (!std::ptr::eq(own, source) && source.contains(own)).then(|| own.revision())
+    }
+
+    /// Hashes need running members, so a resumed run depends on this record.
+    pub(super) fn record_shared_revisions(&mut self) {
+        for position in 0..self.members.len() {
+            let member = &self.members[position];
+            let shared = self
+                .requested()
+                .and_then(|source| self.shared_revision(member, source));
+            self.members[position].record.shared_revision =
+                shared.or(member.record.shared_revision);
+        }
+    }
+
+    /// Adds a command for each history, if the refusal asks the operator to choose one.
+    pub(super) fn choice_refusal(&self, evidence: &Evidence) -> Option<Refusal> {
+        let refusal = evidence.blocker(self.record.choices.accept_data_loss)?;
+        if !evidence.needs_choice()
+            || !matches!(refusal.id, RefusalId::ClustersDiffer | RefusalId::NoSource)
+        {
+            return None;
+        }
+        let sources = 0..self.members.len();
+        let outcomes: Vec<_> = sources
+            .map(|source| self.survey_for(Some(source)).evidence())
+            .collect();
+        let choices = choices(&outcomes, |name| {
+            self.command("recover --dry-run", |flags| {
+                flags.source = Some(name.to_owned())
+            })
+        });
+        (!choices.is_empty()).then(|| refusal.with_choices(choices))
+    }
+
+    /// Adds the command that accepts the loss which a refusal describes.
+    pub(super) fn with_consent(&self, refusal: Refusal) -> Refusal {
+        let asks = refusal.id == RefusalId::NewerDataExists && refusal.commands.is_empty();
+        refusal.with(asks.then(|| self.command("recover", |flags| flags.accept_data_loss = true)))
+    }
+
+    /// This command again, with changed flags.
+    fn command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
+        let mut flags = self.record.choices.clone();
+        change(&mut flags);
+        let mut words = vec![verb.to_owned()];
+        words.extend(
+            flags
+                .source
+                .map(|name| format!("--source {}", quote(&name))),
+        );
+        words.extend(
+            flags
+                .destroyed
+                .iter()
+                .map(|name| format!("--destroyed {}", quote(name))),
+        );
+        for (flag, path) in [
+            ("--snapshot", flags.snapshot),
+            ("--etcdutl", flags.etcdutl),
+            ("--etcd-binary", flags.etcd_binary),
+        ] {
+            words.extend(path.map(|path| format!("{flag} {}", quote(&path.to_string_lossy()))));
+        }
+        words.extend(flags.salvage.then(|| "--salvage".to_owned()));
+        words.extend(
+            flags
+                .accept_data_loss
+                .then(|| "--accept-data-loss".to_owned()),
+        );
+        self.context.options.command_with_flags(&words.join(" "))
+    }
+}

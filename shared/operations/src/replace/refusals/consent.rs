@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Refusals that leave a decision to the operator, and the command for each answer.
+
+use base::human::counted;
+use base::shell::quote;
+use diagnosis::model::{Choice, Refusal, RefusalId};
+use diagnosis::recovery::supersedes;
+use engine::Options;
+
+use crate::replace::state::ReplacementState;
+
+/// The member's files hold writes that the cluster may lack.
+pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
+    let sentence = match state.unreplicated_writes {
+        0 => writes_in_other_cluster(state)?,
+        count => format!(
+            "`--force-new-cluster` removed {}, and its log has {} that the running cluster lacks",
+            state.target.name,
+            counted(count as u64, "write")
+        ),
+    };
+    let remedy =
+        "Clients may have been told that those writes succeeded. Choose which data to keep.";
+    Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
+}
+
+fn writes_in_other_cluster(state: &ReplacementState) -> Option<String> {
+    let (data, name) = (state.other_data.as_ref()?, &state.target.name);
+    let cluster = state.node.data.identity?.cluster;
+    let here = state.view().revision()?;
+    // A recovery has already decided against the data of the members that it left out.
+    if Some(cluster) == state.observation.cluster_id
+        || data.revision.is_some_and(|old| supersedes(here, old))
+    {
+        return None;
+    }
+    if let Some(there) = data.revision.filter(|there| *there > here) {
+        return Some(format!(
+            "{name} has other data at revision {there}, and the cluster is only at revision {here}"
+        ));
+    }
+    // An API server fills an empty etcd by itself, so such writes are no sign of anybody's data.
+    if state.node.own_bootstrap_cluster() == Some(cluster)
+        && data.members.len() <= 1
+        && !data.is_restored
+    {
+        return None;
+    }
+    let live = state
+        .target_seen()
+        .and_then(|seen| Some(seen.header()?.revision));
+    match data.writes {
+        Some(0) if live <= data.revision => None,
+        Some(0) | None => Some(format!(
+            "{name} may have accepted writes as part of cluster {cluster}"
+        )),
+        Some(count) => Some(format!(
+            "the log of {name} has {} from cluster {cluster}, which the running cluster may lack",
+            counted(count as u64, "write")
+        )),
+    }
+}
+
+pub(super) fn with_choices(
+    refusal: Refusal,
+    state: &ReplacementState,
+    options: &Options,
+) -> Refusal {
+    let asks = refusal.id.asks_for_consent() && !options.overrides(refusal.id);
+    let Some(flag) = refusal.id.override_flag().filter(|_| asks) else {
+        return refusal;
+    };
+    let name = quote(&state.target.name);
+    let consent = options.command_with_flags(&format!("node {name} {flag}"));
+    if refusal.id == RefusalId::VoterBesideOne {
+        let remedy = format!(
+            "{} Or add a learner now, although etcd may not store its promotion:",
+            refusal.remedy
+        );
+        return Refusal { remedy, ..refusal }.with([consent]);
+    }
+    let recover = state.view().recover_with(&format!(" --source {name}"));
+    refusal.with_choices([
+        Choice::new(
+            format!("Keep the data of the running cluster, and set that of {name} aside."),
+            [consent],
+        )
+        .losing(format!("any writes that only {name} has")),
+        Choice::new(
+            format!("Put the data of {name} on every member, which restarts them all."),
+            [recover],
+        )
+        .losing("any writes that only the running cluster has"),
+    ])
+}
