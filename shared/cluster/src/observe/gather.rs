@@ -169,7 +169,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     report.notes = gathering.notes;
     let failures = gathering.without_process.into_iter();
     report.without_process = failures.map(|(_, note)| note).collect();
-    Ok(Observation {
+    let mut observation = Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
         access: report,
@@ -179,7 +179,11 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         hash_revision,
         kubernetes: gathering.kubernetes,
         manifest_folders,
-    })
+    };
+    if !options.without_hash {
+        super::history_hashes::add(&mut observation, &gathering.asker, &gathering.reached).await;
+    }
+    Ok(observation)
 }
 
 /// The verifier that tells whether a certificate is good, also where `insecure` accepts any.

@@ -6,6 +6,7 @@ mod ask;
 mod assign;
 mod gather;
 mod health_page;
+mod history_hashes;
 mod http_listener;
 mod named;
 mod neighbours;

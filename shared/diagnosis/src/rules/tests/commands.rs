@@ -110,12 +110,12 @@ fn each_member_is_asked_itself_also_where_no_process_of_it_is_seen() {
             member.process = None;
         }
     }
-    for (hash, member) in (1..).zip(&mut observation.members) {
-        if let Probe::Answered { value, .. } = &mut member.hash_kv {
-            value.hash = hash;
-        }
-    }
-    let commands = commands(observation);
+    let run = crate::commands::Commands(&observation);
+    let commands: Vec<_> = observation
+        .members
+        .iter()
+        .flat_map(|member| run.backup(member))
+        .collect();
     for index in 1..=3 {
         assert_eq!(
             commands[index - 1],

@@ -176,6 +176,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
         },
         foreign_lock: None,
         unreplicated_writes: 0,
+        other_data: None,
         ca: None,
         earlier: None,
     }

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Further hashes of members that hold different data. They show whether one has all of the
+//! writes of another. A cluster that agrees is asked nothing.
+
+use std::sync::Arc;
+
+use diagnosis::model::Observation;
+use diagnosis::view::ClusterView;
+
+use super::{Asker, Reached};
+
+/// The calls are made one at a time, because each reads a whole database.
+pub(super) async fn add(observation: &mut Observation, asker: &Asker, reached: &[Arc<Reached>]) {
+    for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
+        let connection = reached
+            .iter()
+            .find(|it| it.endpoint.to_string() == endpoint);
+        let mut members = observation.members.iter_mut();
+        let member = members.find(|member| member.endpoint.as_ref() == Some(&endpoint));
+        let Some((connection, member)) = connection.zip(member) else {
+            continue;
+        };
+        let hash = match member.hash_kv.value() {
+            Some(known) if known.revision == revision => Some(*known),
+            _ => asker.hash(connection, revision).await.value().copied(),
+        };
+        member.history_hashes.extend(hash);
+    }
+}
