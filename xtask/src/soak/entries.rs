@@ -147,12 +147,12 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,full-disk,ssh,rehearsal,systemd,k3s,rke2",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,full-disk,ssh,rehearsal,systemd,k3s,rke2",
         )],
     },
     Entry {
         name: "recover-kubeadm",
-        what: "recovery of a kubeadm cluster over ssh, with an open watch",
+        what: "recovery of a kubeadm cluster over ssh, with an open watch, and after a restore on one node",
         cargo: RECOVER,
         env: &[("ETCD_RECOVER_SCENARIOS", "kubeadm")],
     },
@@ -327,6 +327,20 @@ pub const ENTRIES: &[Entry] = &[
         what: "expired certificates, a failing probe and a changed address on kubeadm",
         cargo: PROCEDURES,
         env: &[("ETCD_PROCEDURES_SOAK", "kubeadm")],
+    },
+    Entry {
+        name: "manual-procedures",
+        what: "a manual replacement, join and restore, stopped after each step or without a step or flag, and finished by following health, on systemd and Docker",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_manual",
+            "--",
+            "--nocapture",
+        ],
+        env: &[("ETCD_MANUAL_CASES", "all")],
     },
     Entry {
         name: "logs-fuzz",

@@ -23,7 +23,11 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        if member.listed().is_none() && !self.is_former_member(member) && !self.runs_apart(member) {
+        if member.listed().is_none()
+            && !self.is_former_member(member)
+            && !self.runs_apart(member)
+            && self.reason_to_join(member).is_none()
+        {
             return finding
                 .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
         }

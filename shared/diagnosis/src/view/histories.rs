@@ -143,6 +143,9 @@ impl<'a> ClusterView<'a> {
         if member.seen.answered() {
             return self.runs_apart(member) && member.revision() > Some(EMPTY_REVISION);
         }
+        if member.storage().is_some_and(|storage| storage.is_empty) {
+            return false;
+        }
         let created = member
             .seen
             .process

@@ -11,6 +11,7 @@ mod histories;
 mod identity;
 pub(crate) mod log_reading;
 mod login;
+mod missing;
 mod quorum;
 mod restored;
 mod revisions;
@@ -28,6 +29,7 @@ pub use histories::{History, is_made_for};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
+pub use missing::MissingMember;
 pub use quorum::{followed_leader, quorum_size, tolerance};
 
 use crate::commands::Commands;

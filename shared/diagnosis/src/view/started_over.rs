@@ -15,7 +15,7 @@ const REPEATED_WRITES: i64 = 10;
 
 impl ClusterView<'_> {
     /// What shows that this member may have data that the quorum has lost.
-    pub(crate) fn outvoted(&self, member: &MemberView<'_>) -> Option<String> {
+    pub fn outvoted(&self, member: &MemberView<'_>) -> Option<String> {
         if !self.quorum_holds() || !member.is_voter() {
             return None;
         }
@@ -46,8 +46,9 @@ impl ClusterView<'_> {
     fn never_joined(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined = listed.is_started() && listed.client_urls.is_empty() && !member.is_own;
-        let has_no_data =
-            member.process_state() == ProcessState::Created || member.has_never_opened_its_data();
+        let has_no_data = member.process_state() == ProcessState::Created
+            || member.storage().is_some_and(|storage| storage.is_empty)
+            || member.has_never_opened_its_data();
         (has_not_joined && !has_no_data)
             .then(|| format!("{} has never joined the running cluster", member.label()))
     }

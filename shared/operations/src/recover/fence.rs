@@ -50,7 +50,24 @@ impl Recovery {
             },
             "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
-        refuse(refusal.with([self.context.options.health_command()]))
+        // Health cannot read the files, so it would only advise this dry run again.
+        let doubted = self.members.iter().find(|member| {
+            let seen = view.member_of(&member.record.target);
+            evidence.is_some()
+                && member.node.is_some()
+                && seen.is_some_and(|seen| view.outvoted(seen).is_some())
+        });
+        let Some(name) = doubted.map(|member| base::shell::quote(member.name())) else {
+            return refuse(refusal.with([self.context.options.health_command()]));
+        };
+        let remedy = format!(
+            "give {name} the data of the running cluster. Its own files are set aside, not deleted"
+        );
+        let command = self
+            .context
+            .options
+            .command(&format!("node {name} --even-if-more-data"));
+        refuse(Refusal { remedy, ..refusal }.with([command]))
     }
 
     /// A member that cannot be stopped would keep serving old data. `--destroyed` does not

@@ -3,7 +3,10 @@
 //! Members that were restored or forced without the others.
 
 use crate::blockers::Candidate;
-use crate::model::{ClusterId, HashKv, Observation, Probe, ProbeErrorKind, RefusalId, Remedy, ResponseHeader, Subject};
+use crate::model::{
+    ClusterId, HashKv, Observation, Probe, ProbeErrorKind, RefusalId, Remedy, ResponseHeader,
+    Subject,
+};
 use crate::testing::*;
 use crate::view::{ClusterView, Target};
 
@@ -30,14 +33,18 @@ fn with_revisions(revisions: [i64; 3]) -> Observation {
         let member = at(&mut observation, index);
         let hash = *member.hash_kv.value().unwrap();
         let reached = revisions.into_iter().filter(|revision| *revision <= own);
-        member.history_hashes = reached.map(|revision| HashKv { revision, ..hash }).collect();
+        member.history_hashes = reached
+            .map(|revision| HashKv { revision, ..hash })
+            .collect();
     }
     observation
 }
 
 fn first_restored_at(url: &str) -> Observation {
     let mut observation = with_revisions([995, 1000, 1000]);
-    set_header(&mut observation, 1, |header| header.cluster_id = ClusterId(7));
+    set_header(&mut observation, 1, |header| {
+        header.cluster_id = ClusterId(7)
+    });
     let mut entry = listed(1);
     entry.peer_urls = vec![url.to_owned()];
     at(&mut observation, 1).member_list = answered(vec![entry]);
@@ -48,13 +55,20 @@ fn first_restored_at(url: &str) -> Observation {
 fn choices(remedy: &Remedy) -> Vec<String> {
     let describe = |choice: &crate::model::Choice| {
         let command = choice.commands[0].trim_start_matches("kubectl etcd-replace ");
-        format!("{}: {}", command.split(" --docker").next().unwrap(), choice.loses.as_ref().unwrap())
+        format!(
+            "{}: {}",
+            command.split(" --docker").next().unwrap(),
+            choice.loses.as_ref().unwrap()
+        )
     };
     remedy.choices.iter().map(describe).collect()
 }
 
 fn blockers(observation: &Observation, index: usize) -> Vec<RefusalId> {
-    let candidate = Candidate::new(ClusterView::new(observation), Target::of(Some(&listed(index)), None));
+    let candidate = Candidate::new(
+        ClusterView::new(observation),
+        Target::of(Some(&listed(index)), None),
+    );
     candidate.blockers().iter().map(|it| it.id).collect()
 }
 
@@ -64,7 +78,10 @@ fn a_partial_restore_offers_both_results() {
     assert_eq!(blockers(&observation, 1), []);
     assert_eq!(
         choices(&findings(observation)[0].remedy),
-        ["node etcd-n1: no write to a key", "recover --source etcd-n1: 5 later revisions on etcd-n2, etcd-n3"]
+        [
+            "node etcd-n1: no write to a key",
+            "recover --source etcd-n1: 5 later revisions on etcd-n2, etcd-n3"
+        ]
     );
 }
 
@@ -80,7 +97,10 @@ fn a_choice_is_called_lossless_only_with_equal_hashes_of_the_current_data() {
         change(&mut at(&mut observation, 1).history_hashes[0]);
         let remedy = findings(observation).remove(0).remedy;
         assert!(!remedy.text.contains("every write"));
-        assert_eq!(choices(&remedy)[0], "node etcd-n1: any writes that are only on etcd-n1 (revision 995)");
+        assert_eq!(
+            choices(&remedy)[0],
+            "node etcd-n1: any writes that are only on etcd-n1 (revision 995)"
+        );
     }
 }
 
@@ -99,17 +119,29 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
     }
     let found = findings(observation.clone());
     assert_eq!((found.len(), &found[0].subject), (1, &Subject::Cluster));
-    assert!(found[0].remedy.text.starts_with("The data of etcd-n3 includes"));
+    assert!(
+        found[0]
+            .remedy
+            .text
+            .starts_with("The data of etcd-n3 includes")
+    );
     assert_eq!(
         choices(&found[0].remedy)[..2],
-        ["recover --source etcd-n3: no write to a key", "recover --source etcd-n2: 95 later revisions on etcd-n3"]
+        [
+            "recover --source etcd-n3: no write to a key",
+            "recover --source etcd-n2: 95 later revisions on etcd-n3"
+        ]
     );
 
     // A write changes the hash at the lowest revision only on the first member.
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).hash_kv {
         value.hash += 1;
     }
-    assert!(findings(observation.clone())[0].cause.starts_with("no majority"));
+    assert!(
+        findings(observation.clone())[0]
+            .cause
+            .starts_with("no majority")
+    );
 
     silence(at(&mut observation, 3), ProbeErrorKind::Refused);
     let remedy = findings(observation).remove(0).remedy;
@@ -120,7 +152,10 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
 fn a_member_that_is_one_write_ahead_is_not_replaced_without_consent() {
     let observation = with_revisions([1000, 1000, 1001]);
     assert_eq!(blockers(&observation, 3), [RefusalId::MoreDataThanHere]);
-    assert_eq!(choices(&findings(observation)[0].remedy)[0], "recover --source etcd-n3: no write to a key");
+    assert_eq!(
+        choices(&findings(observation)[0].remedy)[0],
+        "recover --source etcd-n3: no write to a key"
+    );
 }
 
 #[test]
