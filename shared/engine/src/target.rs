@@ -271,6 +271,9 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
 }
 
 fn unknown(observation: &Observation, name: &str) -> ShownError {
+    if let Some(refusal) = ClusterView::new(observation).list_needs_login() {
+        return refusal.to_error();
+    }
     let mut known: Vec<String> = observation
         .members
         .iter()

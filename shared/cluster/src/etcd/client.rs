@@ -55,16 +55,28 @@ impl EtcdClient {
         }
     }
 
+    /// Returns the same connection with the login of another client.
+    #[must_use]
+    pub fn with_token_of(&self, other: &Self) -> Self {
+        Self {
+            token: other.token.clone(),
+            ..self.clone()
+        }
+    }
+
     /// Logs in with a user and password; later calls carry the token.
     pub async fn authenticate(&mut self, name: &str, password: &str) -> Result<(), EtcdError> {
         let request = wire::AuthenticateRequest {
             name: name.to_owned(),
             password: password.to_owned(),
         };
-        let answer: wire::AuthenticateResponse = self
-            .unary("/etcdserverpb.Auth/Authenticate", "authenticate", request)
-            .await?;
-        self.token = answer.token.parse().ok();
+        let path = "/etcdserverpb.Auth/Authenticate";
+        match self.unary(path, "the login", request).await {
+            Ok(wire::AuthenticateResponse { token, .. }) => self.token = token.parse().ok(),
+            // etcdctl also ignores a user that is not needed.
+            Err(EtcdError::Server { message, .. }) if message.contains("is not enabled") => {}
+            Err(error) => return Err(error),
+        }
         Ok(())
     }
 

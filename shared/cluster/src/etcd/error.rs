@@ -259,7 +259,11 @@ impl EtcdError {
             source = inner.source();
         }
         let message = status.message();
-        if is_etcd_text(message) {
+        // etcd sends the errors of its disk with the code `Unknown`. Those of tonic have a source.
+        let is_from_server = status.code() == tonic::Code::Unknown
+            && status.source().is_none()
+            && !message.contains("grpc-status");
+        if is_etcd_text(message) || is_from_server {
             return Self::Server {
                 endpoint: endpoint.to_owned(),
                 call: call.to_owned(),
@@ -413,7 +417,10 @@ impl Explain for EtcdError {
                     .to_owned(),
                 _ => "use https:// in the endpoint".to_owned(),
             },
-            ProbeErrorKind::Auth => "specify an etcd user with `--user NAME[:PASSWORD]`".to_owned(),
+            ProbeErrorKind::Auth => {
+                "specify an etcd user that has the root role with `--user NAME[:PASSWORD]`"
+                    .to_owned()
+            }
             ProbeErrorKind::NotEtcd => {
                 "specify etcd's client port (usually 2379) in `--endpoints`".to_owned()
             }

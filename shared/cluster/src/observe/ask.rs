@@ -12,9 +12,9 @@ use rustls::client::danger::ServerCertVerifier;
 use tokio::sync::oneshot;
 
 use super::health_page;
+use super::login::SharedLogin;
 use super::patient_read::{PATIENCE, first_answer};
 use super::status_alarms::alarms_of;
-use crate::access::Login;
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodAsker};
 use crate::etcd::{
     Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust,
@@ -142,7 +142,7 @@ pub struct Asker {
     /// Time allowed for one call.
     pub call_timeout: Duration,
     /// etcd user.
-    pub login: Option<Login>,
+    pub login: Option<SharedLogin>,
     /// Take a second scrape after this time.
     pub sample: Option<Duration>,
 }
@@ -424,10 +424,15 @@ impl Asker {
             Ok(client) => client,
             Err(error) => return GrpcAnswers::all_failed(&error),
         };
-        if let Some(login) = &self.login
-            && let Err(error) = client.authenticate(&login.name, &login.password).await
-        {
-            return GrpcAnswers::all_failed(&error);
+        if let Some(login) = &self.login {
+            use ProbeErrorKind::{NoAnswer, NoLeader};
+            client = match login.log_in(&client, self.call_timeout).await {
+                Ok(client) => client,
+                Err(error) if matches!(error.class(), NoAnswer | NoLeader) => {
+                    return GrpcAnswers::without_login(client, &error).await;
+                }
+                Err(error) => return GrpcAnswers::all_failed(&error),
+            };
         }
         let status_and_alarms = async {
             let status = timed(client.status()).await;
@@ -527,6 +532,10 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
             },
             None => timed(client.alarms()).await,
         },
+        // Some releases show the status only to root, but the alarms to every user.
+        Probe::Failed { error } if error.kind == ProbeErrorKind::Auth => {
+            timed(client.alarms()).await
+        }
         // A member that does not tell its status in time gives no second call's time either.
         Probe::Failed { error } => Probe::Failed {
             error: error.clone(),
@@ -616,6 +625,23 @@ struct GrpcAnswers {
 }
 
 impl GrpcAnswers {
+    /// Asks what needs no quorum after a login has timed out. Even a rejection shows that etcd runs.
+    async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
+        let quick = client.with_timeout(PATIENCE);
+        let (status, serializable_read, member_list) = tokio::join!(
+            timed(quick.status()),
+            timed(quick.read(true)),
+            timed(quick.member_list(false)),
+        );
+        Self {
+            status,
+            serializable_read,
+            member_list,
+            client: Some(client),
+            ..Self::all_failed(timeout)
+        }
+    }
+
     fn all_failed(error: &EtcdError) -> Self {
         Self {
             status: failed(error),

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
+use super::login::SharedLogin;
 use super::owners::peer_endpoints;
 use super::second_look::{self, Doubt};
 use super::{Asked, Asker, Reached, SampleCache, named, neighbours, peer_traffic, reference_list};
@@ -62,7 +63,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         verifier: true_verifier(&access.tls)?,
         trusts_anyone: access.tls.insecure,
         call_timeout: settings.command_timeout,
-        login: access.login.clone(),
+        login: access.login.clone().map(SharedLogin::new),
         sample: options.sample,
     };
     let (tell, heard) = mpsc::unbounded_channel();

@@ -7,6 +7,7 @@ mod assign;
 mod gather;
 mod health_page;
 mod http_listener;
+mod login;
 mod named;
 mod neighbours;
 mod owners;

@@ -132,7 +132,8 @@ async fn leader_found(asker: &Asker, answering: &[&Asked]) -> bool {
         .map(|client| asker.linearizable_read(client))
         .collect();
     let mut confirmed = std::pin::pin!(reads.filter(|read| {
-        let answered = read.value().is_some();
+        // etcd checks the permission only after it has confirmed the read.
+        let answered = read.error().is_none_or(|e| e.kind == ProbeErrorKind::Auth);
         std::future::ready(answered)
     }));
     confirmed.next().await.is_some()

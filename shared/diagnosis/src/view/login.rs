@@ -5,7 +5,8 @@
 //! etcd confirms a linearizable read before it checks a password, so nobody can log in without a
 //! quorum. Recent releases then report neither their status nor their member list.
 
-use super::{ClusterView, MemberView};
+use super::{ClusterView, MemberView, Target};
+use crate::blockers::{Candidate, quorum};
 use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
 
 impl MemberObservation {
@@ -66,6 +67,14 @@ impl<'a> ClusterView<'a> {
         let is_accepted = self.own().any(|member| member.health.is_healthy());
         let error = self.members.iter().find_map(MemberView::login_error);
         error.filter(|_| !is_accepted)
+    }
+
+    /// The refusal for any operation if the member list is unknown for lack of a login.
+    pub fn list_needs_login(&self) -> Option<Refusal> {
+        let needs_login =
+            self.login_error().is_some() || self.members.iter().any(|m| m.seen.cannot_log_in());
+        quorum::lost(&Candidate::new(self.clone(), Target::default()))
+            .filter(|_| needs_login && self.quorum.voters == 0)
     }
 
     pub fn login_refusal(&self) -> Option<Refusal> {

@@ -227,10 +227,11 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn failed(from: &str, error: &ShownError) -> Failure {
+    let check = "Check that member with `kubectl etcd-health`, then try again.";
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
         format!("the snapshot of \"{from}\" failed: {}", error.message()),
-        "Check that member with `kubectl etcd-health`, then try again.",
+        error.hints().first().map_or(check, String::as_str),
     )])
 }
 

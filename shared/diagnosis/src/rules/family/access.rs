@@ -3,6 +3,7 @@
 use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
 use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::labels;
 
 /// The way from here to etcd.
 pub(crate) const FAMILY: Family = Family {
@@ -15,6 +16,7 @@ pub(crate) const FAMILY: Family = Family {
         PLAIN_HTTP,
         NOT_ETCD,
         AUTH,
+        LOGIN,
         FROM_CACHE,
     ],
     check,
@@ -99,6 +101,19 @@ const AUTH: Rule = Rule {
              ETCDCTL_PASSWORD or from the terminal.",
     reference: "https://etcd.io/docs/latest/op-guide/authentication/",
 };
+const LOGIN: Rule = Rule {
+    id: "access-login-timeout",
+    title: "no login is possible",
+    severity: Severity::Warning,
+    rank: rank::OWN,
+    condition: "a member requires a login, but cannot confirm a linearizable read",
+    authority: "etcd authentication",
+    meaning: "etcd checks a password only while the member has a quorum.",
+    remedy: "Restore the member's contact with a quorum, or raise `--command-timeout` if it is only \
+             slow. With --client-cert-auth, a certificate whose common name is root needs no \
+             login: pass it with `--cert` and `--key`, and omit `--user`.",
+    reference: "https://etcd.io/docs/latest/op-guide/authentication/",
+};
 const FROM_CACHE: Rule = Rule {
     id: "access-from-cache",
     title: "the list of members comes from the cache",
@@ -117,7 +132,6 @@ const BY_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
     (&[ProbeErrorKind::UnknownCa], &CA),
     (&[ProbeErrorKind::PlainHttp], &PLAIN_HTTP),
     (&[ProbeErrorKind::NotEtcd], &NOT_ETCD),
-    (&[ProbeErrorKind::Auth], &AUTH),
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -129,6 +143,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .shown_by("cache", format!("member list saved at {when}")),
         );
     }
+    findings.extend(rejected_user(view));
+    findings.extend(login_timeout(view));
     if view.members.is_empty() || view.members.iter().any(|m| m.seen.answered()) {
         return;
     }
@@ -136,6 +152,43 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.extend(shared_failure(view, kinds, rule));
     }
     findings.extend(silence(view));
+}
+
+fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
+    view.login_error()?;
+    let mut finding = match view.quorum_holds() {
+        true => AUTH
+            .finding(
+                Subject::Access,
+                "the members' sizes, versions and leader were not checked",
+            )
+            .titled("this user may not read the members' status")
+            .rated(Severity::Warning),
+        false => AUTH.finding(
+            Subject::Access,
+            "the user is missing or lacks permission, or the password is wrong",
+        ),
+    };
+    for member in &view.members {
+        if let Some(error) = member.login_error() {
+            finding = finding.shown_by(member.endpoint(), &error.message);
+        }
+    }
+    Some(finding)
+}
+
+fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
+    let members = view.members.iter().filter(|m| m.seen.cannot_log_in());
+    let cause = format!(
+        "a login needs a quorum, which {} could not confirm",
+        labels(members.clone())
+    );
+    let mut finding = LOGIN.finding(Subject::Access, cause);
+    for member in members {
+        let error = member.seen.linearizable_read.error()?;
+        finding = finding.shown_by(member.endpoint(), &error.message);
+    }
+    Some(finding).filter(|finding| !finding.evidence.is_empty())
 }
 
 /// No member answers, and these fail alike: one finding about the way, not one for each.

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Logs in to the members during one observation.
+
+use std::time::Duration;
+
+use diagnosis::model::ProbeErrorKind;
+use tokio::sync::watch;
+
+use super::patient_read::{PATIENCE, first_answer};
+use crate::access::Login;
+use crate::etcd::{EtcdClient, EtcdError};
+
+#[derive(Clone)]
+pub struct SharedLogin {
+    login: Login,
+    /// A client that has logged in. A learner rejects logins, but accepts the token of a voter.
+    voter: watch::Sender<Option<EtcdClient>>,
+}
+
+impl SharedLogin {
+    pub(super) fn new(login: Login) -> Self {
+        let voter = watch::Sender::new(None);
+        Self { login, voter }
+    }
+
+    /// Returns a copy of `client` that is logged in.
+    pub(super) async fn log_in(
+        &self,
+        client: &EtcdClient,
+        timeout: Duration,
+    ) -> Result<EtcdClient, EtcdError> {
+        let attempt = |left| async move {
+            let (mut client, login) = (client.with_timeout(left), &self.login);
+            client.authenticate(&login.name, &login.password).await?;
+            Ok(client.with_timeout(timeout))
+        };
+        match first_answer(timeout, PATIENCE, attempt).await {
+            Ok((client, _)) => {
+                self.voter.send_replace(Some(client.clone()));
+                Ok(client)
+            }
+            Err(error) if error.class() == ProbeErrorKind::Unsupported => {
+                let mut voter = self.voter.subscribe();
+                drop(tokio::time::timeout(timeout, voter.wait_for(Option::is_some)).await);
+                let voter = voter.borrow();
+                Ok(client.with_token_of(voter.as_ref().unwrap_or(client)))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
