@@ -2,9 +2,10 @@
 
 //! The state of one run that the engine manages: its journal, its locks and its terminal.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::rc::Rc;
+use std::time::Instant;
 
 use base::error::ShownError;
 use base::retry::PAUSE;
@@ -66,6 +67,7 @@ pub struct Context {
     pub(crate) peers: Peers,
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
+    pub(crate) no_quorum_since: Cell<Option<Instant>>,
 
     /// The id of the run that contains this one.
     outer_run: Option<String>,
@@ -114,6 +116,7 @@ impl Context {
             peers: Peers::default(),
             lease: Rc::default(),
             is_locked: false,
+            no_quorum_since: Cell::default(),
             outer_run: None,
             run: RefCell::new(run),
             journal: None,

@@ -10,6 +10,7 @@ mod backend;
 mod cluster;
 pub mod command;
 mod context;
+mod election;
 pub mod endpoints;
 pub mod exit;
 mod failure;

@@ -64,7 +64,7 @@ impl Context {
 
     /// Asks the members again. With `hashes`, each of them reads its whole database.
     pub async fn observe(&mut self, hashes: bool) -> Result<Observation, ShownError> {
-        let observation = self.cluster.observe_members(hashes).await?;
+        let observation = self.observe_after_election(hashes).await?;
         self.set_peers(&observation, &self.peers.target.clone());
         Ok(observation)
     }
@@ -121,10 +121,18 @@ impl Context {
         error.hints().iter().fold(cause, ShownError::hinted).into()
     }
 
-    /// The member list on which all healthy members agree.
-    ///
-    /// etcd 3.4 answers from its own memory even when it is isolated, so a linearizable read comes first.
+    /// The member list on which all healthy members agree. A failure is returned only after any
+    /// election has ended, so that the caller's next attempt can succeed.
     pub async fn current_list(&self) -> Result<Vec<ListedMember>, ShownError> {
+        let list = self.read_lists().await;
+        if list.is_err() {
+            self.wait_for_election().await;
+        }
+        list
+    }
+
+    /// etcd 3.4 answers from its own memory even when it is isolated, so a linearizable read comes first.
+    async fn read_lists(&self) -> Result<Vec<ListedMember>, ShownError> {
         let mut agreed: Option<(&String, Vec<ListedMember>)> = None;
         let ids = |list: &[ListedMember]| {
             let mut ids: Vec<MemberId> = list.iter().map(|member| member.id).collect();

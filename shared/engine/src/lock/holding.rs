@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{PAUSE, Retry};
-use diagnosis::model::RefusalId;
+use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use node::NodeError;
 use node::view::LockHolder;
 
 use super::key::{self, Attempt};
 use crate::{Context, Failure, refuse};
 
-/// How long a request for the lock is repeated while the members may be electing a leader.
-const ELECTION_SECONDS: u32 = 15;
+/// How long a failed request for the lock is repeated, apart from the wait for an election.
+const RETRY_SECONDS: u32 = 15;
 
 /// The lease of a process that has exited expires within this time, even if a new leader restarts it.
 const EXPIRY: Duration = key::TIME_TO_LIVE.saturating_mul(2);
@@ -64,7 +64,7 @@ impl Context {
     /// has exited, or else when its lease expires.
     async fn take_key(&mut self) -> Result<(), Failure> {
         let (began, exited) = (Instant::now(), self.run().tokens);
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         let mut progress = None;
         loop {
             let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
@@ -90,7 +90,10 @@ impl Context {
                     self.warn_without_key(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
-                Err(_) if retry.again() => {}
+                Err(error) if error.class() == ProbeErrorKind::Auth => {
+                    return refuse(Refusal::not_permitted(&error.to_string()));
+                }
+                Err(_) if retry.again() => self.wait_for_election().await,
                 Err(error) => return Err(error.into()),
             }
             self.pause().await?;
@@ -166,7 +169,7 @@ impl Context {
         if self.lease.id.get().is_none() {
             return self.check_lock_file().await;
         }
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         loop {
             let holder = async { Ok::<_, Failure>(key::holder(&self.survivor().await?).await?) };
             match holder.await {
@@ -181,6 +184,7 @@ impl Context {
                     tokio::time::sleep(PAUSE).await;
                 }
             }
+            self.wait_for_election().await;
         }
     }
 
@@ -216,7 +220,7 @@ impl Context {
             return Ok(());
         }
         let mut released = self.release_key().await;
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         while released.is_err() && retry.again() {
             // A member that was just restarted may be needed for the quorum.
             tokio::time::sleep(PAUSE).await;

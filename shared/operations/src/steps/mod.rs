@@ -20,8 +20,8 @@ pub(crate) use retire::stale_alarms;
 pub(crate) use retire::{RemoveMembers, SetAside, Stop, disarm_stale_alarms, remove_member};
 pub(crate) use snapshot::{Snapshot, check_space, save_snapshot};
 
-/// An election takes up to twice the election timeout, which is 5 s on RKE and kubespray clusters.
-const ELECTION_SECONDS: u32 = 15;
+/// How long a member may take to become healthy again, for example after an election.
+const SETTLE_SECONDS: u32 = 15;
 
 /// An operation on a cluster that has a quorum.
 #[async_trait(?Send)]
@@ -50,7 +50,7 @@ pub(crate) trait OnCluster: Operation {
 
     /// Observes again and checks every refusal. Those that an election causes are waited out.
     async fn recheck(&mut self) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(SETTLE_SECONDS);
         loop {
             self.observe_again(true).await?;
             let checked = Failure::unless_overridden(self.refusals());

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Waits for an election. Every operation observes the members through here, so all wait equally long.
+
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use base::retry::PAUSE;
+use diagnosis::model::Observation;
+use diagnosis::view::ClusterView;
+
+use crate::Context;
+
+/// An election that needs every remaining vote can take several rounds, each of up to 10 s on RKE and
+/// kubespray clusters.
+const ELECTION: Duration = Duration::from_secs(60);
+
+impl Context {
+    /// Observes the members until they have a quorum, unless too few are running to elect a leader.
+    /// The time limit counts from the loss of the quorum, however many steps wait for it.
+    pub(crate) async fn observe_after_election(
+        &self,
+        hashes: bool,
+    ) -> Result<Observation, ShownError> {
+        let mut progress = None;
+        loop {
+            let observation = self.cluster.observe_members(hashes).await?;
+            let view = ClusterView::new(&observation);
+            let since = self.no_quorum_since.take().unwrap_or_else(Instant::now);
+            if view.quorum.healthy_voters > 0 {
+                return Ok(observation);
+            }
+            self.no_quorum_since.set(Some(since));
+            if !may_elect(&view) || since.elapsed() > ELECTION || self.stop.is_set() {
+                return Ok(observation);
+            }
+            progress.get_or_insert_with(|| self.progress("waiting for an election", None));
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Waits for an election that may have made a request fail, unless an earlier wait was in vain.
+    pub(crate) async fn wait_for_election(&self) {
+        if self.no_quorum_since.get().is_none() {
+            let _ = Box::pin(self.observe_after_election(false)).await;
+        }
+    }
+}
+
+fn may_elect(view: &ClusterView<'_>) -> bool {
+    let members = view.members.iter();
+    let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_log_in());
+    running.count() >= view.quorum.quorum.max(1) && view.login_refusal().is_none()
+}
