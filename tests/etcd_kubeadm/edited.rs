@@ -26,7 +26,7 @@ pub fn an_edit_after_planning_is_refused(stand: &Stand) {
     let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
     assert_eq!(code, Some(3), "{said}");
     assert!(said.contains("(manifest-edited)"), "{said}");
-    assert!(said.contains("nothing was changed"), "{said}");
+    assert!(said.contains("lock: done, and undone"), "{said}");
     assert_eq!(fs::read_to_string(&manifest).unwrap(), edited);
     let after = stand.lab.member_list(0).unwrap();
     assert_eq!(format!("{members:?}"), format!("{after:?}"));

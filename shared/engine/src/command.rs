@@ -9,8 +9,8 @@ use base::human::human_time;
 use cli::output::Style;
 use cli::system::{may_prompt, stopped};
 
+use crate::changes;
 use crate::interrupt::read_line;
-use crate::journal::Outcome;
 use crate::output::{self, Format};
 use crate::run::{self, Halt};
 use crate::{Context, Failure, Operation, Plan, exit};
@@ -102,8 +102,14 @@ fn is_refused(operation: &impl Operation, plan: &Plan) -> bool {
 
 async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, ShownError> {
     let printer = context.printer;
+    let unchanged = match context.has_begun() {
+        true => "nothing more was changed, and the run is still unfinished",
+        false => "nothing was changed",
+    };
     if !may_prompt() {
-        printer.note("nothing was changed. Without a terminal, confirm with `--yes`");
+        printer.note(&format!(
+            "{unchanged}. Without a terminal, confirm with `--yes`"
+        ));
         return Ok(false);
     }
     printer.prompt(&format!(
@@ -113,7 +119,7 @@ async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, 
     // An empty line must not confirm the change of a member that has no name.
     let is_confirmed = read_line().await?.trim() == answer && !answer.is_empty();
     if !is_confirmed {
-        printer.note("nothing was changed");
+        printer.note(unchanged);
     }
     Ok(is_confirmed)
 }
@@ -156,10 +162,15 @@ async fn interruptible<O: Operation, T>(
 fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let context = operation.context();
     let is_lock_lost = matches!(halt.failure, Failure::LockLost(_));
+    let is_late_refusal = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
     let code = halt.print(context);
-    if context.run().outcome == Some(Outcome::Refused) {
-        context.note("nothing was changed: the members are back in their previous state");
-    } else if !is_lock_lost {
+    if is_late_refusal {
+        context.note(&changes::before_refusal(
+            &context.run(),
+            context.has_changed.get(),
+        ));
+    }
+    if !is_lock_lost {
         // The error about a lost lock has its own advice.
         suggest_resume(operation);
     }

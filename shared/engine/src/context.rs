@@ -67,6 +67,8 @@ pub struct Context {
     pub(crate) peers: Peers,
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
+    /// Whether the current step may have changed something.
+    pub(crate) has_changed: Cell<bool>,
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
 
     /// The id of the run that contains this one.
@@ -116,6 +118,7 @@ impl Context {
             peers: Peers::default(),
             lease: Rc::default(),
             is_locked: false,
+            has_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,
             run: RefCell::new(run),

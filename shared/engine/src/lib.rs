@@ -7,6 +7,7 @@
 //! Ctrl-C, shows progress and prints the report. [`command`] has the entry points.
 
 mod backend;
+mod changes;
 mod cluster;
 pub mod command;
 mod context;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use base::error::ShownError;
 
 use crate::journal::{Event, Outcome};
-use crate::{Failure, Operation, Report, Step, StepId};
+use crate::{Failure, Operation, Report, Step, StepId, changes, output};
 
 /// Why a run stopped before its end.
 #[derive(Debug)]
@@ -104,6 +104,11 @@ async fn take<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(),
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
+    // Without a quorum, no check of the lock precedes a change.
+    let context = operation.context();
+    context
+        .has_changed
+        .set(context.run().operation.stops_cluster());
     let result = step.run(operation).await;
     let context = operation.context();
     let line = context.progress.end();
@@ -122,7 +127,16 @@ async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Fai
         }
         Ok(())
     };
-    let failure = undone.await.err().unwrap_or(failure);
+    let undone = undone.await;
+    if let (Err(_), Failure::Refused(refusals)) = (&undone, &failure) {
+        let context = operation.context();
+        output::refusals(context.printer, refusals);
+        context.note(&changes::before_refusal(
+            &context.run(),
+            context.has_changed.get(),
+        ));
+    }
+    let failure = undone.err().unwrap_or(failure);
     operation.context_mut().find_cause(failure).await
 }
 

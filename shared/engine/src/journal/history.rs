@@ -62,6 +62,9 @@ pub struct Run {
     /// The lock tokens of the processes that have had the journal open.
     #[serde(skip)]
     pub tokens: Vec<String>,
+    /// The steps that have begun, in order, with their members.
+    #[serde(skip)]
+    pub begun: Vec<(StepId, Option<String>)>,
     /// The steps that have finished, with their members.
     #[serde(skip)]
     pub done: Vec<(StepId, Option<String>)>,
@@ -151,11 +154,8 @@ impl Run {
                 (self.step, self.furthest, self.added) = (None, None, None);
                 (self.snapshot, self.restart_policy) = (None, None);
             }
-            Event::Step { step, .. } | Event::Recovery { step, .. } => {
-                self.step = Some(step);
-                self.recovery_step = self.step.filter(|_| self.operation == Kind::Recover);
-                self.furthest = self.furthest.max(self.step);
-            }
+            Event::Step { step, member } => self.begin_step(step, member),
+            Event::Recovery { step, .. } => self.begin_step(step, None),
             Event::Done { step, member } => self.done.push((step, member)),
             Event::Snapshot { path, .. } => self.snapshot = Some(path.into()),
             Event::Saved { restart_policy, .. } => self.restart_policy = Some(restart_policy),
@@ -177,6 +177,13 @@ impl Run {
             Event::Finished { outcome } => self.outcome = Some(outcome),
             Event::Disarmed { .. } => {}
         }
+    }
+
+    fn begin_step(&mut self, step: StepId, member: Option<String>) {
+        self.step = Some(step);
+        self.recovery_step = self.step.filter(|_| self.operation == Kind::Recover);
+        self.furthest = self.furthest.max(self.step);
+        self.begun.push((step, member));
     }
 
     /// Whether the run is unfinished, and `name` is its id or a name of its member.

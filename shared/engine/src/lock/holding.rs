@@ -162,6 +162,7 @@ impl Context {
     /// Call this before every change. It fails after Ctrl-C, and unless this process holds the lock.
     pub async fn may_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
+        self.has_changed.set(true);
         self.check_lock(true).await
     }
 

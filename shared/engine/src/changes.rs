@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Lists what a run had changed when a step was refused, and what was undone.
+
+use crate::StepId;
+use crate::journal::{Outcome, Run};
+
+/// `has_changed` tells whether the refused step got as far as a change.
+pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
+    let count = run.begun.len().saturating_sub(usize::from(!has_changed));
+    let mut lines = Vec::new();
+    for step in run.begun.iter().take(count) {
+        // A resumed run repeats steps.
+        let line = describe(run, step).filter(|line| !lines.contains(line));
+        lines.extend(line);
+    }
+    if run.furthest > run.begun.iter().map(|(id, _)| *id).max() {
+        lines.insert(
+            0,
+            "the steps that another machine took are only in its journal".to_owned(),
+        );
+    }
+    match lines.is_empty() {
+        true => "nothing was changed".to_owned(),
+        false => format!("Before the refusal:\n  {}", lines.join("\n  ")),
+    }
+}
+
+fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option<String> {
+    use StepId::*;
+    let since = match id {
+        Observe | Save | Choose | Verify | Unlock => return None,
+        Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
+        Lock if !run.is_unfinished() => "undone",
+        Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",
+        _ => "not undone",
+    };
+    let state = if run.done.contains(step) {
+        "done"
+    } else {
+        "begun"
+    };
+    let member = member
+        .as_ref()
+        .map_or_else(String::new, |it| format!(" {it}"));
+    Some(format!("{id}{member}: {state}, and {since}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::StepId::*;
+    use super::*;
+
+    fn refused_at_last(steps: &[StepId], outcome: Option<Outcome>, has_changed: bool) -> String {
+        let begun: Vec<_> = steps.iter().map(|id| (*id, None)).collect();
+        let run = Run {
+            done: begun[..begun.len() - 1].to_vec(),
+            snapshot: Some("a.db".into()),
+            begun,
+            outcome,
+            ..Run::default()
+        };
+        before_refusal(&run, has_changed)
+    }
+
+    #[test]
+    fn a_moved_leader_and_a_stopped_member_are_listed() {
+        let steps = [Observe, Lock, MoveLeader, Snapshot, Save, Stop, Remove];
+        assert_eq!(
+            refused_at_last(&steps, Some(Outcome::Refused), false),
+            "Before the refusal:\n  lock: done, and undone\n  move leader: done, and not undone\n  \
+             snapshot: done, and kept as a.db\n  stop: done, and undone"
+        );
+        assert!(refused_at_last(&steps, None, false).ends_with("stop: done, and not undone"));
+    }
+
+    #[test]
+    fn the_refused_step_counts_only_if_it_reached_a_change() {
+        let text =
+            |has_changed| refused_at_last(&[Observe, Stop], Some(Outcome::Refused), has_changed);
+        assert_eq!(text(false), "nothing was changed");
+        assert!(text(true).ends_with("stop: begun, and undone"));
+    }
+}
