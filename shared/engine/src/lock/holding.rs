@@ -42,6 +42,15 @@ impl Context {
         self.write_lock_file().await
     }
 
+    /// Writes the key with a new lease, because the old one can expire while a member is paused. This
+    /// is refused if another run has taken the lock.
+    pub async fn renew_lock(&mut self) -> Result<(), Failure> {
+        match self.lease.id.take() {
+            Some(_) => self.take_key().await,
+            None => Ok(()),
+        }
+    }
+
     /// Shows that etcd accepts writes, by writing the lock's key again.
     pub async fn test_write(&mut self) -> Result<(), Failure> {
         self.may_change().await?;
@@ -56,7 +65,7 @@ impl Context {
             Some(_) => {
                 format!("{reason}, so only the lock file on the node prevents a concurrent run")
             }
-            None => format!("{reason}, so no lock prevents a concurrent run"),
+            None => format!("{reason}, so no lock prevents a concurrent run by another user or machine"),
         });
     }
 
@@ -87,7 +96,8 @@ impl Context {
                     progress.get_or_insert_with(|| self.progress(text, None));
                 }
                 Err(error) if key::writes_are_forbidden(&error) => {
-                    self.warn_without_key(&format!("etcd rejects writes ({error})"));
+                    self.lock_locally()?;
+self.warn_without_key(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
                 Err(error) if error.class() == ProbeErrorKind::Auth => {

@@ -7,5 +7,6 @@
 mod holding;
 pub mod key;
 mod lease;
+mod local;
 
 pub(crate) use lease::Lease;

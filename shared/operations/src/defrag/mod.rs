@@ -5,6 +5,7 @@
 mod calls;
 mod operation;
 mod report;
+mod space;
 mod steps;
 
 pub use operation::Defrag;

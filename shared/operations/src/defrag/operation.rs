@@ -4,7 +4,7 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::human::human_bytes;
+
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
@@ -16,11 +16,10 @@ use futures_util::future::join_all;
 use node::view::LockHolder;
 
 use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
-use crate::nodes;
+use super::space::Space;
 use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
 
-/// The space that must remain free beside the new database, for the log and other files.
-const MARGIN_BYTES: u64 = 128_000_000;
+
 
 pub struct Defrag {
     pub(super) context: Context,
@@ -42,8 +41,8 @@ pub(super) struct Member {
     pub name: String,
     /// The size of its database when this process began.
     pub bytes: u64,
-    /// The free space on its disk. `None` if its node was not reached.
-    pub free_bytes: Option<u64>,
+    /// Its disk space when this process began.
+pub space: Space,
 }
 
 impl Defrag {
@@ -60,6 +59,9 @@ impl Defrag {
             ..Run::new(Kind::Defrag, name.unwrap_or("defrag"))
         };
         if let Some(name) = name {
+            if let Some(refusal) = ClusterView::new(&observation).list_needs_login() {
+                return Err(refusal.to_error());
+            }
             let located = target::find(&observation, name, false)?;
             let entry = ClusterView::new(&observation)
                 .member_of(&located.target)
@@ -116,7 +118,7 @@ impl Defrag {
             id: member.id(),
             name: member.label().to_owned(),
             bytes: member.database_bytes(),
-            free_bytes: free_bytes(&context, &observation, member).await,
+            space: Space::measure(&context, &observation, member).await,
         }))
         .await;
         let lock = match context.cluster.etcdctl() {
@@ -147,21 +149,22 @@ impl Defrag {
         self.context.cluster.etcdctl().is_some()
     }
 
-    /// etcd writes the new database beside the old one, and older releases panic if that fails.
-    fn no_room(&self, member: &Member) -> Option<Refusal> {
-        let needed = self.view().member(member.id)?.bytes_in_use() + MARGIN_BYTES;
-        let free = member.free_bytes.filter(|free| *free < needed)?;
-        let sentence = format!(
-            "the disk of {} has {} free, but a copy of its data needs up to {}",
-            member.name,
-            human_bytes(free.cast_signed()),
-            human_bytes(needed.cast_signed())
-        );
-        Some(Refusal::new(
-            RefusalId::NoRoom,
-            sentence,
-            "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
-        ))
+    /// Measures the space of `members` again, and fails unless it suffices.
+    pub(super) async fn recheck_space(&self, members: &[Member]) -> Result<(), Failure> {
+        let view = self.view();
+        let refusals = join_all(members.iter().map(async |member| {
+            let now = view.member(member.id)?;
+            let space = Space::measure(&self.context, &self.observation, now).await;
+            let unreadable = space.unreadable_since(member.space, &member.name);
+            unreadable.or_else(|| space.refusal(now, self.pending_snapshot_bytes()))
+        }));
+        let refusals = refusals.await.into_iter().flatten().collect();
+        Failure::unless_overridden(self.context.options.mark_overridden(refusals))
+    }
+
+    fn pending_snapshot_bytes(&self) -> Option<u64> {
+        let largest = self.view().voters().map(MemberView::database_bytes).max();
+        largest.filter(|_| !self.uses_etcdctl() && self.context.run().snapshot.is_none())
     }
 }
 
@@ -184,22 +187,6 @@ async fn connect(
     let cluster = environment.cluster();
     let observation = cluster.observe_without_hashes().await?;
     Ok((cluster, observation))
-}
-
-async fn free_bytes(
-    context: &Context,
-    observation: &Observation,
-    member: &MemberView<'_>,
-) -> Option<u64> {
-    let located = nodes::located(member);
-    let node = nodes::reach(
-        context,
-        &nodes::request(context, observation, &located),
-        false,
-    )
-    .await;
-    let data = node.ok()??.manager.observe().await.ok()?.data;
-    (data.total_bytes > 0).then_some(data.free_bytes)
 }
 
 #[async_trait(?Send)]
@@ -274,19 +261,31 @@ impl OnCluster for Defrag {
     }
 
     fn refusals(&self) -> Vec<Refusal> {
-        let mut found = self.view().defrag_blockers();
+        let view = self.view();
+        let mut found = view.defrag_blockers();
+        if !self.has_work() {
+            // The other blockers mean that the sizes behind the empty plan are unknown or too large.
+            found.retain(|refusal| refusal.id != RefusalId::DefragDefect);
+            return found;
+        }
         if self.uses_etcdctl() {
-            found.extend(self.view().defrag_without_snapshot());
+            found.extend(view.defrag_without_snapshot());
         }
         found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
-        found.extend(
-            self.members
-                .iter()
-                .filter_map(|member| self.no_room(member)),
-        );
-        // Without a quorum, the sizes that led to an empty plan are not known to be current.
-        found.retain(|refusal| self.has_work() || refusal.id == RefusalId::QuorumLost);
+        let snapshot = self.pending_snapshot_bytes();
+        let no_room = |it: &Member| it.space.refusal(view.member(it.id)?, snapshot);
+        found.extend(self.members.iter().filter_map(no_room));
         self.context.options.mark_overridden(found)
+    }
+
+    /// Another run may have begun during an alarm, and so hold no key in etcd.
+    fn after_first_check(&mut self) -> Result<(), Failure> {
+        self.context.lock_locally()
+    }
+
+    /// The user may have taken a long time to confirm the plan.
+    async fn before_snapshot(&self) -> Result<(), Failure> {
+        self.recheck_space(&self.members).await
     }
 
     /// A hash reads the whole database, so only the last step asks for one.

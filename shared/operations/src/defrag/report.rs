@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Defrag;
 use crate::steps::OnCluster as _;
 
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     human_bytes(bytes.cast_signed())
 }
 
@@ -26,6 +26,9 @@ impl Defrag {
                 .saturating_sub(member.bytes_in_use())
         };
         let row = |member: &MemberView<'_>| {
+            if member.seen.status.value().is_none() {
+                return [member.label(), "unknown", "unknown", "unknown", "-"].map(str::to_owned).into();
+            }
             // The gain and the pause depend on how much the compaction discards.
             let (more, less) = if self.had_alarm {
                 ("at least ", "up to")
@@ -43,15 +46,16 @@ impl Defrag {
             ]
         };
         let detail = |member: &MemberView<'_>| {
+let known = |value: u64| member.seen.status.value().map(|_| value);
             json!({
                 "name": member.label(),
                 "id": member.id(),
                 "is_selected": selected(member).is_some(),
-                "size_bytes": member.database_bytes(),
+                "size_bytes": known(member.database_bytes()),
                 "quota_bytes": member.quota_bytes(),
-                "expected_gain_bytes": gain(member),
-                "expected_pause_seconds": member.expected_defrag_pause().as_secs(),
-                "disk_free_bytes": selected(member).and_then(|it| it.free_bytes),
+                "expected_gain_bytes": known(gain(member)),
+                "expected_pause_seconds": known(member.expected_defrag_pause().as_secs()),
+                "disk_free_bytes": selected(member).and_then(|it| it.space.free_bytes),
             })
         };
         let among = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
@@ -61,17 +65,24 @@ impl Defrag {
             ))
             .filter(|names| !names.is_empty())
         };
-        let notes = [
-            (!self.has_work()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
+        let refusals = self.refusals();
+let notes = [
+            (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
             among(&|_| view.quorum.voters < 3).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
-            among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
+            among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
             among(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
             )),
-            among(&|member| selected(member).is_some_and(|it| it.free_bytes.is_none())).map(|names| format!(
-                "The free disk space of {names} was not checked, because that needs `--ssh` or \
-                 `--docker-host`. Each needs space for a second copy of its data."
+            among(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
+                "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \
+                 controllers' leases and exits together with its etcd. In that case, stop k3s and use \
+                 `etcdutl defrag`."
+            )),
+            view.left_by_defrag().filter(|_| !self.has_work() && refusals.is_empty()),
+            among(&|member| selected(member).is_some_and(|it| it.space.free_bytes.is_none())).map(|names| format!(
+                "The free disk space of {names} was not checked, because that needs access to the node, \
+                 as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
             )),
         ];
         Summary {
@@ -89,7 +100,7 @@ impl Defrag {
             },
             details: json!({ "has_alarm": self.had_alarm, "members": view.voters().map(detail).collect::<Vec<_>>() }),
             notes: notes.into_iter().flatten().collect(),
-            refusals: self.refusals(),
+            refusals,
         }
     }
 
@@ -127,7 +138,8 @@ impl Defrag {
                 .warnings
                 .push(format!("the members' data could not be compared: {why}")),
         }
-        if self.uses_etcdctl() {
+        report.warnings.extend(view.left_by_defrag());
+if self.uses_etcdctl() {
             report.warnings.push(
                 "no snapshot was taken, because only the pods' etcdctl could reach the members"
                     .to_owned(),

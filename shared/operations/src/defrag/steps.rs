@@ -128,6 +128,7 @@ impl Step<Defrag> for Defragment {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         let Member { id, name, .. } = &self.0;
+defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
         let transfer = Transfer(MoveLeader { from: Some(*id) });
@@ -160,9 +161,7 @@ impl Step<Defrag> for Defragment {
             let view = defrag.view();
             if view
                 .member(*id)
-                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m))
-            {
-                return Ok(());
+                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m)) { return defrag.context.renew_lock().await;
             }
             if began.elapsed() > defrag.context.options.wait() {
                 return Err(Failure::failed(format!(
@@ -278,7 +277,7 @@ impl Step<Defrag> for Verify {
             .view
             .defrag_blockers()
             .into_iter()
-            .find(|it| it.id != RefusalId::DefragDefect)
+            .find(|it| ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&it.id))
         {
             Some(blocker) => Some(blocker.sentence),
             None if hashes.differs() => Some(format!(

@@ -40,6 +40,11 @@ pub(crate) trait OnCluster: Operation {
         Ok(())
     }
 
+    /// Called just before the snapshot is written to this machine.
+    async fn before_snapshot(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Observes without using anything that was cached about the node.
     async fn observe_again(&mut self, hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {

@@ -88,6 +88,11 @@ fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
         None => finding.with_command(view.commands().defrag_command()),
         Some(blocker) if blocker.id == RefusalId::QuorumLost => finding
             .remedied("Restore the quorum first. Compacting and disarming the alarm need it."),
+        Some(blocker) if blocker.id == RefusalId::NotPermitted => finding
+            .remedied("Run `kubectl etcd-replace defrag` with a `--user` that has the root role."),
+        Some(blocker) if blocker.id == RefusalId::LearnerFull => finding
+            .remedied(format!("Do not defragment yet: {}. {}", blocker.sentence, blocker.remedy))
+            .with_commands(blocker.commands),
         Some(blocker) => finding
             .remedied(format!(
                 "Do not defragment yet: {}. {} Then run this command.",

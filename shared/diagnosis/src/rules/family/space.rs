@@ -82,15 +82,22 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
                 human_bytes(status.db_size_in_use_bytes)
             ),
         );
-    Some(defragment(view, finding, may_shrink(status)))
+    Some(defragment(view, member, finding, may_shrink(status)))
 }
 
 /// A member rewrites its whole database when it is defragmented, and does not answer meanwhile: not while
 /// another one is missing, and never the last good copy.
-fn defragment(view: &ClusterView<'_>, finding: Finding, is_worth_it: bool) -> Finding {
+fn defragment(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding, is_worth_it: bool) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
         return finding
             .remedied("Wait until every member is healthy, then defragment one at a time.");
+    }
+    if let Some(blocker) = view.full_learner() {
+        let remedy = format!("Do not defragment yet: {}. {}", blocker.sentence, blocker.remedy);
+        return finding.remedied(remedy).with_commands(blocker.commands);
+    }
+    if member.seen.is_learner() && is_worth_it {
+        return finding.remedied("etcd cannot defragment a learner. Promote or remove it first.");
     }
     finding.with_commands(is_worth_it.then(|| view.commands().defrag_command()))
 }
@@ -170,7 +177,7 @@ fn fragmentation(
                 (1.0 - in_use) * 100.0
             ),
         );
-    Some(defragment(view, finding, true))
+    Some(defragment(view, member, finding, true))
 }
 
 #[allow(clippy::cast_precision_loss)]

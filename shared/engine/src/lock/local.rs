@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A lock on this machine, for runs that cannot write the key to etcd.
+
+use base::error::ShownError;
+use cli::system::{Lock, private_file};
+use diagnosis::model::{Refusal, RefusalId};
+
+use crate::{Context, Failure, refuse};
+
+impl Context {
+    /// Excludes the runs on this cluster that use the same state directory, until the process exits.
+    pub fn lock_locally(&mut self) -> Result<(), Failure> {
+        if self.local_lock.is_some() {
+            return Ok(());
+        }
+        let name = format!("cluster-{}.lock", self.run().cluster);
+        let path = self.options.runs.with_file_name(name);
+        let file = private_file().append(true).create(true).open(&path);
+        self.local_lock = file.and_then(|file| Lock::take(&path, &file)).map_err(|error| {
+            ShownError::failed(format!("cannot lock \"{}\"", path.display())).caused_by(error)
+        })?;
+        if self.local_lock.is_none() {
+            let sentence = "another process on this machine is changing this cluster";
+            let refusal = Refusal::new(RefusalId::AnotherReplace, sentence, "Wait for it to finish.");
+            return refuse(refusal.with([self.options.command("status")]));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks that a member's disk can hold the new database, which etcd writes beside the old one. Older
+//! releases panic if that write fails.
+
+use std::net::{IpAddr, UdpSocket};
+
+use cluster::etcd::Endpoint;
+use diagnosis::model::{Observation, Refusal, RefusalId, Via};
+use diagnosis::view::MemberView;
+use engine::Context;
+
+use super::report::size;
+use crate::nodes;
+
+/// The space that must remain free beside the new database, for the log and other files.
+const MARGIN_BYTES: u64 = 128_000_000;
+/// How much two measurements of one file system may differ because of other writers.
+const DRIFT_BYTES: u64 = 4_000_000;
+
+#[derive(Clone, Copy)]
+pub(super) struct Space {
+    /// The free space on the member's disk, if it could be read.
+    pub free_bytes: Option<u64>,
+    /// The free space in the snapshot directory, if that may be on the member's disk.
+    shared_bytes: Option<u64>,
+}
+
+impl Space {
+    pub async fn measure(context: &Context, observation: &Observation, member: &MemberView<'_>) -> Self {
+        let directory = context.options.snapshot_dir();
+        let directory = std::path::absolute(&directory).unwrap_or(directory);
+        let here = || directory.ancestors().find_map(|path| cli::system::free_bytes(path).ok()?);
+        let before = here();
+        let free_bytes = free_on_node(context, observation, member).await;
+        let shared_bytes = before.zip(here()).and_then(|(before, after)| {
+            // Paths and device numbers cannot be compared across ssh and containers.
+            let same = before.min(after).saturating_sub(DRIFT_BYTES)..before.max(after).saturating_add(DRIFT_BYTES);
+            let is_shared = match free_bytes {
+                Some(free) => same.contains(&free),
+                None => observation.access.via == Via::Endpoints && has_local_address(member),
+            };
+            is_shared.then_some(after)
+        });
+        Self { free_bytes, shared_bytes }
+    }
+
+    /// `snapshot_bytes` is the size of the snapshot if that is still to be saved.
+    pub fn refusal(self, member: &MemberView<'_>, snapshot_bytes: Option<u64>) -> Option<Refusal> {
+        let (name, needed) = (member.label(), member.bytes_in_use() + MARGIN_BYTES);
+        if let Some(free) = self.free_bytes.filter(|free| *free < needed) {
+            return Some(Refusal::new(
+                RefusalId::NoRoom,
+                format!("the disk of {name} has {} free, but a copy of its data needs up to {}", size(free), size(needed)),
+                "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
+            ));
+        }
+        let (free, snapshot) = self.shared_bytes.zip(snapshot_bytes)?;
+        let sentence = format!(
+            "the snapshot directory may be on the disk of {name}. It has {} free, but the snapshot \
+             takes {}, and a copy of the data needs up to {}",
+            size(free), size(snapshot), size(needed)
+        );
+        let remedy = "Choose another disk with `--snapshot-dir DIRECTORY`, or delete old snapshots.";
+        (free < needed + snapshot).then(|| Refusal::new(RefusalId::NoRoom, sentence, remedy))
+    }
+
+    /// The refusal if the free space was known at the `earlier` measurement, but is not known now.
+    pub fn unreadable_since(self, earlier: Self, name: &str) -> Option<Refusal> {
+        let sentence = format!("the free disk space of {name} can no longer be read");
+        let remedy = "Check the connection to its node, and run the command again.";
+        (earlier.free_bytes.is_some() && self.free_bytes.is_none())
+            .then(|| Refusal::new(RefusalId::NoRoom, sentence, remedy))
+    }
+}
+
+async fn free_on_node(context: &Context, observation: &Observation, member: &MemberView<'_>) -> Option<u64> {
+    let located = nodes::located(member);
+    let request = nodes::request(context, observation, &located);
+    let node = nodes::reach(context, &request, false).await.ok()??;
+    let data = node.manager.observe().await.ok()?.data;
+    (data.total_bytes > 0).then_some(data.free_bytes)
+}
+
+/// A socket can only be bound to an address of this machine.
+fn has_local_address(member: &MemberView<'_>) -> bool {
+    let is_local = |address: IpAddr| UdpSocket::bind((address, 0)).is_ok();
+    Endpoint::parse(member.endpoint(), true).is_ok_and(|it| it.host == "localhost" || it.host.parse().is_ok_and(is_local))
+}
