@@ -67,7 +67,7 @@ pub struct Context {
     pub(crate) peers: Peers,
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
-pub(crate) local_lock: Option<cli::system::Lock>,
+    pub(crate) local_lock: Option<cli::system::Lock>,
     /// Whether the current step may have changed something.
     pub(crate) has_changed: Cell<bool>,
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
@@ -118,7 +118,8 @@ impl Context {
             progress: Rc::default(),
             peers: Peers::default(),
             lease: Rc::default(),
-            is_locked: false, local_lock: None,
+            is_locked: false,
+            local_lock: None,
             has_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,

@@ -28,6 +28,7 @@ pub use kinds::{KINDS, Opened, open};
 pub use manager::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeStep, Watch,
 };
+pub use static_pod::{leads_to_node, server_in};
 pub use transport::docker::cleanup::remove_all as remove_helper_containers;
 pub use transport::docker::names::LABEL as CONTAINER_LABEL;
 pub use view::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE, RunRecord};

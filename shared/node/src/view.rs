@@ -58,6 +58,8 @@ pub struct NodeView {
     pub record: Option<RunRecord>,
     /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
     pub joins_itself: bool,
+    /// The API server in a static pod on this node, if it uses only this member.
+    pub dependent_api_server: Option<std::net::SocketAddr>,
     /// What the user should know before agreeing to the plan.
     pub notes: Vec<String>,
 }

@@ -138,7 +138,9 @@ impl Candidate<'_> {
         let (name, sign) = (member.label(), self.view.sign_of_life(member));
         if self.is_joining() {
             let has_failed = machine == Machine::Reached && self.process != ProcessState::Running;
-            let is_stuck = has_failed || self.view.is_full_learner(member) || (member.is_own && is_stalled_learner(&self.view, member));
+            let is_stuck = has_failed
+                || self.view.is_full_learner(member)
+                || (member.is_own && is_stalled_learner(&self.view, member));
             let sentence = format!(
                 "{name} may still be joining the cluster: {}",
                 sign.filter(|_| !is_stuck)?

@@ -65,7 +65,9 @@ impl Context {
             Some(_) => {
                 format!("{reason}, so only the lock file on the node prevents a concurrent run")
             }
-            None => format!("{reason}, so no lock prevents a concurrent run by another user or machine"),
+            None => {
+                format!("{reason}, so no lock prevents a concurrent run by another user or machine")
+            }
         });
     }
 
@@ -97,7 +99,7 @@ impl Context {
                 }
                 Err(error) if key::writes_are_forbidden(&error) => {
                     self.lock_locally()?;
-self.warn_without_key(&format!("etcd rejects writes ({error})"));
+                    self.warn_without_key(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
                 Err(error) if error.class() == ProbeErrorKind::Auth => {

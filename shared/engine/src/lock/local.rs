@@ -17,12 +17,18 @@ impl Context {
         let name = format!("cluster-{}.lock", self.run().cluster);
         let path = self.options.runs.with_file_name(name);
         let file = private_file().append(true).create(true).open(&path);
-        self.local_lock = file.and_then(|file| Lock::take(&path, &file)).map_err(|error| {
-            ShownError::failed(format!("cannot lock \"{}\"", path.display())).caused_by(error)
-        })?;
+        self.local_lock = file
+            .and_then(|file| Lock::take(&path, &file))
+            .map_err(|error| {
+                ShownError::failed(format!("cannot lock \"{}\"", path.display())).caused_by(error)
+            })?;
         if self.local_lock.is_none() {
             let sentence = "another process on this machine is changing this cluster";
-            let refusal = Refusal::new(RefusalId::AnotherReplace, sentence, "Wait for it to finish.");
+            let refusal = Refusal::new(
+                RefusalId::AnotherReplace,
+                sentence,
+                "Wait for it to finish.",
+            );
             return refuse(refusal.with([self.options.command("status")]));
         }
         Ok(())

@@ -56,6 +56,7 @@ impl StaticPodNode {
                     .to_owned(),
             );
         }
+        view.dependent_api_server = manifests.api_servers.dependent(&self.node);
         view.obstacles
             .extend(self.watch.obstacle(&manifests.api_servers).await);
         let Some(template) = manifests.current().or(manifests.last_kept.as_ref()) else {

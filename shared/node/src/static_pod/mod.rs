@@ -19,3 +19,4 @@ mod script;
 mod tests;
 
 pub use kind::StaticPod;
+pub use own_api_server::{leads_to_node, server_in};

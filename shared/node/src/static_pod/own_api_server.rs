@@ -32,14 +32,25 @@ pub struct ApiServers {
 }
 
 impl ApiServers {
+    /// The address of the API server on this node, if it uses only this node's member.
+    pub(crate) fn dependent(&self, node: &str) -> Option<SocketAddr> {
+        let address = SocketAddr::new(self.own.address.as_ref()?.parse().ok()?, self.own.port);
+        self.own.goes_down_with(&self.node(node)).then_some(address)
+    }
+
     /// Whether the kubelet loses its API server when the member on this node stops.
     pub(crate) async fn kubelet_fails_with(&self, node: &str) -> bool {
-        let node = NodeObservation {
-            name: node.to_owned(),
+        self.failing_server_of_kubelet(&self.node(node))
+            .await
+            .is_some()
+    }
+
+    fn node(&self, name: &str) -> NodeObservation {
+        NodeObservation {
+            name: name.to_owned(),
             addresses: self.own.address.iter().cloned().collect(),
             ..NodeObservation::default()
-        };
-        self.failing_server_of_kubelet(&node).await.is_some()
+        }
     }
 
     async fn failing_server_of_kubelet(&self, node: &NodeObservation) -> Option<&str> {
@@ -110,7 +121,7 @@ impl OwnApiServer {
 }
 
 /// The API server in a kubeconfig. The current context selects among several.
-pub(crate) fn server_in(kubeconfig: &str) -> Option<String> {
+pub fn server_in(kubeconfig: &str) -> Option<String> {
     let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
     let current = config.current_context.as_ref();
     let context = config.contexts.iter().find(|c| Some(&c.name) == current);
@@ -142,6 +153,11 @@ pub async fn obstacle(
     let is_here = machine_name().eq_ignore_ascii_case(&target.name);
     is_own(server, &found, target, port, is_here)
         .then(|| by_kubeconfig(server, port, target, nodes))
+}
+
+/// Whether another machine, whose hosts file is `hosts`, reaches only `port` of `node` at `url`.
+pub async fn leads_to_node(url: &str, hosts: &str, node: &NodeObservation, port: u16) -> bool {
+    is_own(url, &addresses(url, hosts).await, node, port, false)
 }
 
 /// Whether the URL, whose host resolves to `found`, leads only to the API server on `node`. A different

@@ -15,11 +15,9 @@ use engine::{
 use futures_util::future::join_all;
 use node::view::LockHolder;
 
-use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
 use super::space::Space;
+use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
 use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
-
-
 
 pub struct Defrag {
     pub(super) context: Context,
@@ -42,7 +40,7 @@ pub(super) struct Member {
     /// The size of its database when this process began.
     pub bytes: u64,
     /// Its disk space when this process began.
-pub space: Space,
+    pub space: Space,
 }
 
 impl Defrag {
@@ -59,9 +57,6 @@ impl Defrag {
             ..Run::new(Kind::Defrag, name.unwrap_or("defrag"))
         };
         if let Some(name) = name {
-            if let Some(refusal) = ClusterView::new(&observation).list_needs_login() {
-                return Err(refusal.to_error());
-            }
             let located = target::find(&observation, name, false)?;
             let entry = ClusterView::new(&observation)
                 .member_of(&located.target)

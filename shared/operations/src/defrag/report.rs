@@ -27,7 +27,9 @@ impl Defrag {
         };
         let row = |member: &MemberView<'_>| {
             if member.seen.status.value().is_none() {
-                return [member.label(), "unknown", "unknown", "unknown", "-"].map(str::to_owned).into();
+                return [member.label(), "unknown", "unknown", "unknown", "-"]
+                    .map(str::to_owned)
+                    .into();
             }
             // The gain and the pause depend on how much the compaction discards.
             let (more, less) = if self.had_alarm {
@@ -46,7 +48,7 @@ impl Defrag {
             ]
         };
         let detail = |member: &MemberView<'_>| {
-let known = |value: u64| member.seen.status.value().map(|_| value);
+            let known = |value: u64| member.seen.status.value().map(|_| value);
             json!({
                 "name": member.label(),
                 "id": member.id(),
@@ -66,7 +68,7 @@ let known = |value: u64| member.seen.status.value().map(|_| value);
             .filter(|names| !names.is_empty())
         };
         let refusals = self.refusals();
-let notes = [
+        let notes = [
             (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
             among(&|_| view.quorum.voters < 3).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
             among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
@@ -139,7 +141,7 @@ let notes = [
                 .push(format!("the members' data could not be compared: {why}")),
         }
         report.warnings.extend(view.left_by_defrag());
-if self.uses_etcdctl() {
+        if self.uses_etcdctl() {
             report.warnings.push(
                 "no snapshot was taken, because only the pods' etcdctl could reach the members"
                     .to_owned(),

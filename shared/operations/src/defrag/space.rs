@@ -27,22 +27,34 @@ pub(super) struct Space {
 }
 
 impl Space {
-    pub async fn measure(context: &Context, observation: &Observation, member: &MemberView<'_>) -> Self {
+    pub async fn measure(
+        context: &Context,
+        observation: &Observation,
+        member: &MemberView<'_>,
+    ) -> Self {
         let directory = context.options.snapshot_dir();
         let directory = std::path::absolute(&directory).unwrap_or(directory);
-        let here = || directory.ancestors().find_map(|path| cli::system::free_bytes(path).ok()?);
+        let here = || {
+            directory
+                .ancestors()
+                .find_map(|path| cli::system::free_bytes(path).ok()?)
+        };
         let before = here();
         let free_bytes = free_on_node(context, observation, member).await;
         let shared_bytes = before.zip(here()).and_then(|(before, after)| {
             // Paths and device numbers cannot be compared across ssh and containers.
-            let same = before.min(after).saturating_sub(DRIFT_BYTES)..before.max(after).saturating_add(DRIFT_BYTES);
+            let same = before.min(after).saturating_sub(DRIFT_BYTES)
+                ..before.max(after).saturating_add(DRIFT_BYTES);
             let is_shared = match free_bytes {
                 Some(free) => same.contains(&free),
                 None => observation.access.via == Via::Endpoints && has_local_address(member),
             };
             is_shared.then_some(after)
         });
-        Self { free_bytes, shared_bytes }
+        Self {
+            free_bytes,
+            shared_bytes,
+        }
     }
 
     /// `snapshot_bytes` is the size of the snapshot if that is still to be saved.
@@ -51,7 +63,11 @@ impl Space {
         if let Some(free) = self.free_bytes.filter(|free| *free < needed) {
             return Some(Refusal::new(
                 RefusalId::NoRoom,
-                format!("the disk of {name} has {} free, but a copy of its data needs up to {}", size(free), size(needed)),
+                format!(
+                    "the disk of {name} has {} free, but a copy of its data needs up to {}",
+                    size(free),
+                    size(needed)
+                ),
                 "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
             ));
         }
@@ -59,9 +75,12 @@ impl Space {
         let sentence = format!(
             "the snapshot directory may be on the disk of {name}. It has {} free, but the snapshot \
              takes {}, and a copy of the data needs up to {}",
-            size(free), size(snapshot), size(needed)
+            size(free),
+            size(snapshot),
+            size(needed)
         );
-        let remedy = "Choose another disk with `--snapshot-dir DIRECTORY`, or delete old snapshots.";
+        let remedy =
+            "Choose another disk with `--snapshot-dir DIRECTORY`, or delete old snapshots.";
         (free < needed + snapshot).then(|| Refusal::new(RefusalId::NoRoom, sentence, remedy))
     }
 
@@ -74,7 +93,11 @@ impl Space {
     }
 }
 
-async fn free_on_node(context: &Context, observation: &Observation, member: &MemberView<'_>) -> Option<u64> {
+async fn free_on_node(
+    context: &Context,
+    observation: &Observation,
+    member: &MemberView<'_>,
+) -> Option<u64> {
     let located = nodes::located(member);
     let request = nodes::request(context, observation, &located);
     let node = nodes::reach(context, &request, false).await.ok()??;
@@ -85,5 +108,6 @@ async fn free_on_node(context: &Context, observation: &Observation, member: &Mem
 /// A socket can only be bound to an address of this machine.
 fn has_local_address(member: &MemberView<'_>) -> bool {
     let is_local = |address: IpAddr| UdpSocket::bind((address, 0)).is_ok();
-    Endpoint::parse(member.endpoint(), true).is_ok_and(|it| it.host == "localhost" || it.host.parse().is_ok_and(is_local))
+    Endpoint::parse(member.endpoint(), true)
+        .is_ok_and(|it| it.host == "localhost" || it.host.parse().is_ok_and(is_local))
 }

@@ -128,7 +128,7 @@ impl Step<Defrag> for Defragment {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         let Member { id, name, .. } = &self.0;
-defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
+        defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
         let transfer = Transfer(MoveLeader { from: Some(*id) });
@@ -161,7 +161,9 @@ defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
             let view = defrag.view();
             if view
                 .member(*id)
-                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m)) { return defrag.context.renew_lock().await;
+                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m))
+            {
+                return defrag.context.renew_lock().await;
             }
             if began.elapsed() > defrag.context.options.wait() {
                 return Err(Failure::failed(format!(

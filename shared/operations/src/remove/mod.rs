@@ -2,6 +2,7 @@
 
 //! `remove`: takes a member out of the cluster without adding another.
 
+mod api_servers;
 mod open;
 mod operation;
 mod report;

@@ -38,6 +38,9 @@ pub(super) struct Record {
     pub node: String,
     /// Whether the member is stopped on its node.
     pub stops_member: bool,
+    /// Whether the member was a healthy voter, so that the user wants a smaller cluster.
+    #[serde(default)]
+    pub is_shrink: bool,
 }
 
 impl Record {
@@ -90,6 +93,9 @@ impl Removal {
             target: located.target.clone(),
             node,
             stops_member: false,
+            is_shrink: candidate
+                .member()
+                .is_some_and(|m| m.is_voter() && m.health.is_healthy()),
         };
         let mut removal = Self::new(context, observation, record).await;
         removal
@@ -99,6 +105,7 @@ impl Removal {
         if removal.machine == Machine::Unreachable && (is_prompted || !destroyed.is_empty()) {
             removal.machine = Machine::Destroyed;
         }
+        removal.inspect_api_servers().await;
         Ok(removal)
     }
 
@@ -150,6 +157,7 @@ impl Removal {
         {
             removal.machine = Machine::Destroyed;
         }
+        removal.inspect_api_servers().await;
         Ok(removal)
     }
 
@@ -176,6 +184,7 @@ impl Removal {
             machine: Machine::Unreachable,
             definition: None,
             api_servers: None,
+            api_clients: Default::default(),
             stops_first,
             context,
             record,
@@ -255,5 +264,11 @@ mod tests {
             (record.target.name.as_str(), record.stops_member),
             ("etcd-n3", false)
         );
+    }
+
+    #[test]
+    fn the_record_of_a_shrink_is_read() {
+        let text = include_str!("../../testdata/removal-shrink.json");
+        assert!(serde_json::from_str::<Record>(text).unwrap().is_shrink);
     }
 }

@@ -12,8 +12,8 @@ use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps,
 use node::view::NodeView;
 use node::{MemberDefinition, NewStart};
 
+use super::api_servers::ApiClients;
 use super::open::Record;
-use super::report::find_api_servers;
 use crate::replace::refusals;
 use crate::replace::state::{ReplacementState, UnfinishedRun};
 use crate::steps::{
@@ -39,6 +39,7 @@ pub struct Removal {
     pub(super) opened: String,
     /// `None` if no API server's flags could be read.
     pub(super) api_servers: Option<Vec<ApiServer>>,
+    pub(super) api_clients: ApiClients,
 }
 
 #[async_trait(?Send)]
@@ -177,6 +178,7 @@ impl OnCluster for Removal {
                 "Delete its Kubernetes Node instead, and then stop and disable its service.";
             found.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
         }
+        found.extend(self.endpoint_refusal());
         refusals::before_stop(
             &self.state,
             options,
@@ -291,7 +293,6 @@ impl Step<Removal> for Verify {
             }
             removal.context.pause().await?;
         }
-        removal.api_servers = find_api_servers(&removal.context, &removal.state.observation).await;
         Ok(())
     }
 }

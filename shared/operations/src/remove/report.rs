@@ -3,12 +3,10 @@
 //! What the plan and the report say about a removal.
 
 use base::human::counted;
-use cluster::etcd::Endpoint;
 use diagnosis::blockers::Machine;
-use diagnosis::model::{ApiServer, EtcdConfig, Observation};
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
-use engine::{Context, Report, Summary};
+use engine::{Report, Summary};
 use serde_json::json;
 
 use super::Removal;
@@ -45,6 +43,13 @@ impl Removal {
         {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
+        notes.extend(self.also_stops());
+        if self.record.is_shrink && (view.joins_itself || view.dependent_api_server.is_some()) {
+            notes.push(
+                "Drain the node first, because its kubelet may not report afterwards.".to_owned(),
+            );
+        }
+        notes.extend(self.may_return());
         facts.push((
             "failures tolerated",
             format!("{} now, {} afterwards", now.max(0), after.max(0)),
@@ -63,6 +68,7 @@ impl Removal {
                 "target": self.state.target,
                 "old_id": run.old_id,
                 "stops_member": self.record.stops_member,
+                "stops_api_server": view.dependent_api_server,
                 "tolerance": { "now": now, "after": after },
             }),
             notes,
@@ -110,6 +116,8 @@ impl Removal {
                 options.health_command()
             ));
         }
+        report.warnings.extend(self.also_stops());
+        report.warnings.extend(self.may_return());
         let stale = self.stale_api_servers();
         match &stale {
             None => report.next.push(format!(
@@ -153,63 +161,13 @@ impl Removal {
         report
     }
 
-    fn old_hosts(&self) -> Vec<String> {
-        let target = &self.record.target;
-        let urls = target.peer_urls.iter().chain(&target.client_urls);
-        let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
-        let hosts =
-            hosts.filter(|host| !["127.0.0.1", "localhost", "::1"].contains(&host.as_str()));
-        hosts
-            .collect::<std::collections::BTreeSet<_>>()
-            .into_iter()
-            .collect()
+    /// A removed k3s or RKE2 server writes a tombstone file, and discards its data when it next starts.
+    fn may_return(&self) -> Option<String> {
+        let distribution = self.state.observation.distribution()?;
+        (distribution.joins_itself() && self.machine != Machine::Reached).then(|| format!(
+            "If that machine can start again, disable its {} service first. A removed server sets its \
+             data aside and joins again. Without a `server` setting, it can create an empty cluster.",
+            distribution.name()
+        ))
     }
-
-    /// The nodes whose API server still names the removed member. `None` if no flags were read.
-    fn stale_api_servers(&self) -> Option<Vec<&str>> {
-        let hosts = self.old_hosts();
-        let is_old = |url: &String| {
-            Endpoint::parse(url, true).is_ok_and(|endpoint| hosts.contains(&endpoint.host))
-        };
-        let stale = self
-            .api_servers
-            .as_ref()?
-            .iter()
-            .filter(|server| server.etcd_servers.iter().any(is_old));
-        Some(stale.map(|server| server.node.as_str()).collect())
-    }
-}
-
-/// The API servers that the Kubernetes API shows, or else those that run on the reachable nodes.
-pub(super) async fn find_api_servers(
-    context: &Context,
-    observation: &Observation,
-) -> Option<Vec<ApiServer>> {
-    let listed = observation
-        .kubernetes
-        .iter()
-        .flat_map(|kubernetes| &kubernetes.api_servers);
-    let mut servers: Vec<_> = listed.cloned().collect();
-    let nodes = context.cluster.settings().nodes.all().into_iter();
-    for machine in nodes.filter_map(|node| node.machine.ok()).filter(|_| {
-        observation
-            .kubernetes
-            .iter()
-            .all(|k| k.api_servers.is_empty())
-    }) {
-        for pid in machine
-            .process_ids(&["kube-apiserver"])
-            .await
-            .unwrap_or_default()
-        {
-            let command = machine.process_strings(pid, "cmdline").await;
-            // The API server's flags have the same syntax as etcd's.
-            let flags = EtcdConfig::from_command(command.iter().map(String::as_str), []);
-            servers.push(ApiServer {
-                node: machine.name().trim_start_matches("ssh://").to_owned(),
-                etcd_servers: flags.urls("etcd-servers"),
-            });
-        }
-    }
-    Some(servers).filter(|servers| !servers.is_empty())
 }

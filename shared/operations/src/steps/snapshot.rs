@@ -80,7 +80,7 @@ impl<O: OnCluster> Step<O> for Snapshot {
         let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
         let _ = fs::remove_file(&partial);
         check_space(&directory, source.database_bytes())?;
-operation.before_snapshot().await?;
+        operation.before_snapshot().await?;
         let from = source.label().to_owned();
         let client = context.cluster.client(source.endpoint()).await;
         let client = client.map_err(|error| failed(&from, &error.into()))?;

@@ -91,7 +91,10 @@ fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
         Some(blocker) if blocker.id == RefusalId::NotPermitted => finding
             .remedied("Run `kubectl etcd-replace defrag` with a `--user` that has the root role."),
         Some(blocker) if blocker.id == RefusalId::LearnerFull => finding
-            .remedied(format!("Do not defragment yet: {}. {}", blocker.sentence, blocker.remedy))
+            .remedied(format!(
+                "Do not defragment yet: {}. {}",
+                blocker.sentence, blocker.remedy
+            ))
             .with_commands(blocker.commands),
         Some(blocker) => finding
             .remedied(format!(

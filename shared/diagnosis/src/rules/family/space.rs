@@ -87,13 +87,21 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
 
 /// A member rewrites its whole database when it is defragmented, and does not answer meanwhile: not while
 /// another one is missing, and never the last good copy.
-fn defragment(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding, is_worth_it: bool) -> Finding {
+fn defragment(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+    is_worth_it: bool,
+) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
         return finding
             .remedied("Wait until every member is healthy, then defragment one at a time.");
     }
     if let Some(blocker) = view.full_learner() {
-        let remedy = format!("Do not defragment yet: {}. {}", blocker.sentence, blocker.remedy);
+        let remedy = format!(
+            "Do not defragment yet: {}. {}",
+            blocker.sentence, blocker.remedy
+        );
         return finding.remedied(remedy).with_commands(blocker.commands);
     }
     if member.seen.is_learner() && is_worth_it {

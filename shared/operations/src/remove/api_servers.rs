@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the API servers that use the member, and whether the whole Kubernetes API depends on it.
+
+use cluster::etcd::Endpoint;
+use cluster::etcd::wire::RangeRequest;
+use diagnosis::model::{ApiServer, EtcdConfig, NodeObservation, Observation, Refusal, RefusalId};
+use engine::Context;
+
+use super::Removal;
+use crate::steps::OnCluster as _;
+
+const KUBEADM_CONFIG_KEY: &str = "/registry/configmaps/kube-system/kubeadm-config";
+/// kubeadm writes the control-plane endpoint to this kubeconfig.
+const ADMIN_CONFIG: &str = "/etc/kubernetes/admin.conf";
+
+/// Who else uses the API server that stops with the member.
+#[derive(Default)]
+pub(super) enum ApiClients {
+    /// The control-plane endpoint could not be read.
+    #[default]
+    Unknown,
+    /// That server is the control-plane endpoint according to `source`.
+    All {
+        url: String,
+        source: String,
+    },
+    ThisKubeconfig,
+    NoneFound,
+}
+
+impl Removal {
+    pub(super) async fn inspect_api_servers(&mut self) {
+        self.api_servers = find_api_servers(&self.context, &self.state.observation).await;
+        self.api_clients = self.find_api_clients().await.unwrap_or_default();
+    }
+
+    async fn find_api_clients(&self) -> Option<ApiClients> {
+        let server = self.state.node.dependent_api_server?;
+        let listed = self.candidate().member().and_then(|m| m.seen.node.clone());
+        let mut node = NodeObservation {
+            name: self.record.node.clone(),
+            ..listed.unwrap_or_default()
+        };
+        node.addresses.extend(self.old_hosts());
+        node.addresses.push(server.ip().to_string());
+        let stored = stored_endpoint(&self.context).await;
+        let mut endpoints =
+            Vec::from_iter(stored.map(|url| (url, "the kubeadm-config ConfigMap".to_owned())));
+        let mut hosts = String::new();
+        // Some installers point the files of each control-plane node at that node itself.
+        for other in self.context.cluster.settings().nodes.all() {
+            let is_target = node
+                .addresses
+                .iter()
+                .chain([&node.name])
+                .any(|it| other.is_called(it));
+            if let (false, Ok(machine)) = (is_target, other.machine) {
+                hosts += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
+                let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
+                let source = format!("{ADMIN_CONFIG} on {}", machine.name());
+                endpoints.extend(node::server_in(&config).map(|url| (url, source)));
+            }
+        }
+        endpoints.first()?;
+        for (url, source) in endpoints {
+            if node::leads_to_node(&url, &hosts, &node, server.port()).await {
+                return Some(ApiClients::All { url, source });
+            }
+        }
+        let own = self.context.cluster.api_server().unwrap_or_default();
+        Some(
+            match node::leads_to_node(&own, "", &node, server.port()).await {
+                true => ApiClients::ThisKubeconfig,
+                false => ApiClients::NoneFound,
+            },
+        )
+    }
+
+    /// If the member is already down, so is its API server, and the removal breaks nothing more.
+    pub(super) fn endpoint_refusal(&self) -> Option<Refusal> {
+        let ApiClients::All { url, source } = &self.api_clients else {
+            return None;
+        };
+        let sentence = format!(
+            "the API server on {} stops with this member, and it is the control-plane endpoint \
+             {url} according to {source}",
+            self.record.node
+        );
+        let remedy = "Move the endpoint to a load balancer or to another control-plane node first. If \
+                      it is a name, change its DNS record. Otherwise change it in the kubeadm-config, \
+                      kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, \
+                      and in your users' kubeconfigs.";
+        let refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
+        self.candidate().member()?.is_own.then_some(refusal)
+    }
+
+    /// Says what stops working together with the member.
+    pub(super) fn also_stops(&self) -> Option<String> {
+        let (node, view) = (&self.record.node, &self.state.node);
+        if view.joins_itself {
+            return Some(format!(
+                "The whole server on {node} stops with its member, including the node's kubelet."
+            ));
+        }
+        if view.dependent_api_server.is_some() {
+            let clients = match &self.api_clients {
+                ApiClients::Unknown => {
+                    " The control-plane endpoint could not be read, so check that it is not this node."
+                }
+                ApiClients::All { .. } => {
+                    " It is also the control-plane endpoint, which must be moved."
+                }
+                ApiClients::ThisKubeconfig => {
+                    " Your kubeconfig names it, so point that at another server."
+                }
+                ApiClients::NoneFound => "",
+            };
+            return Some(format!(
+                "The API server on {node} uses only this member, so it stops working. Take it out of \
+                 your load balancer, because a TCP check does not notice that.{clients}"
+            ));
+        }
+        let servers = self.api_servers.iter().flatten().filter(|server| {
+            let urls = &server.etcd_servers;
+            !urls.is_empty() && urls.iter().all(|url| self.is_member_url(server, url))
+        });
+        let nodes: Vec<_> = servers.map(|server| server.node.as_str()).collect();
+        let text =
+            "The API servers on these nodes use only this member, and do not work without it";
+        (!nodes.is_empty()).then(|| format!("{text}: {}.", nodes.join(", ")))
+    }
+
+    fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
+        let hosts = self.old_hosts();
+        let place = server.node.rsplit('@').next().unwrap_or_default();
+        let is_beside = place == self.record.node || hosts.iter().any(|host| host == place);
+        Endpoint::parse(url, true)
+            .is_ok_and(|it| hosts.contains(&it.host) || (is_beside && is_loopback(&it.host)))
+    }
+
+    pub(super) fn old_hosts(&self) -> Vec<String> {
+        let target = &self.record.target;
+        let urls = target.peer_urls.iter().chain(&target.client_urls);
+        let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+        let hosts = hosts.filter(|host| !is_loopback(host));
+        hosts
+            .collect::<std::collections::BTreeSet<_>>()
+            .into_iter()
+            .collect()
+    }
+
+    /// The nodes whose API server still names the removed member. `None` if no flags were read.
+    pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
+        let hosts = self.old_hosts();
+        let is_old = |url: &String| {
+            Endpoint::parse(url, true).is_ok_and(|endpoint| hosts.contains(&endpoint.host))
+        };
+        let stale = self
+            .api_servers
+            .as_ref()?
+            .iter()
+            .filter(|server| server.etcd_servers.iter().any(is_old));
+        Some(stale.map(|server| server.node.as_str()).collect())
+    }
+}
+
+/// The API servers that the Kubernetes API shows, or else those that run on the reachable nodes.
+async fn find_api_servers(context: &Context, observation: &Observation) -> Option<Vec<ApiServer>> {
+    let listed = observation
+        .kubernetes
+        .iter()
+        .flat_map(|kubernetes| &kubernetes.api_servers);
+    let mut servers: Vec<_> = listed.cloned().collect();
+    let nodes = context.cluster.settings().nodes.all().into_iter();
+    for machine in nodes.filter_map(|node| node.machine.ok()).filter(|_| {
+        observation
+            .kubernetes
+            .iter()
+            .all(|k| k.api_servers.is_empty())
+    }) {
+        for pid in machine
+            .process_ids(&["kube-apiserver"])
+            .await
+            .unwrap_or_default()
+        {
+            let command = machine.process_strings(pid, "cmdline").await;
+            // The API server's flags have the same syntax as etcd's.
+            let flags = EtcdConfig::from_command(command.iter().map(String::as_str), []);
+            servers.push(ApiServer {
+                node: machine.name().trim_start_matches("ssh://").to_owned(),
+                etcd_servers: flags.urls("etcd-servers"),
+            });
+        }
+    }
+    Some(servers).filter(|servers| !servers.is_empty())
+}
+
+fn is_loopback(host: &str) -> bool {
+    ["127.0.0.1", "localhost", "::1"].contains(&host)
+}
+
+/// Reads kubeadm's endpoint from etcd, which needs no kubeconfig. That fails if ConfigMaps are encrypted.
+async fn stored_endpoint(context: &Context) -> Option<String> {
+    let request = RangeRequest {
+        key: KUBEADM_CONFIG_KEY.into(),
+        ..RangeRequest::default()
+    };
+    let response = context.survivor().await.ok()?.range(request).await.ok()?;
+    endpoint_in(&String::from_utf8_lossy(&response.kvs.first()?.value))
+}
+
+/// The stored ConfigMap is a protobuf message that contains the YAML text unchanged.
+fn endpoint_in(stored: &str) -> Option<String> {
+    let value = stored
+        .lines()
+        .find_map(|line| line.strip_prefix("controlPlaneEndpoint:"))?;
+    let value = Some(value.trim_matches([' ', '"', '\''])).filter(|it| !it.is_empty())?;
+    Some(match value.parse::<std::net::Ipv6Addr>() {
+        Ok(address) => format!("https://[{address}]:6443"),
+        Err(_) if value.contains(':') => format!("https://{value}"),
+        Err(_) => format!("https://{value}:6443"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_endpoint_is_read_with_or_without_a_port() {
+        for (value, url) in [
+            ("10.0.0.1:8443", Some("https://10.0.0.1:8443")),
+            ("api.example", Some("https://api.example:6443")),
+            ("'[fd00::1]:443'", Some("https://[fd00::1]:443")),
+            ("fd00::1", Some("https://[fd00::1]:6443")),
+            ("\"\"", None),
+        ] {
+            let stored = format!("k8s\0\ncontrolPlaneEndpoint: {value}\ndns: {{}}");
+            assert_eq!(super::endpoint_in(&stored).as_deref(), url);
+        }
+    }
+}
