@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A full database on kubeadm, with only a kubeconfig and an etcd image that has no shell.
+//! Maintenance on kubeadm.
 
 use lab::{Lab, LabSpec, PATIENCE, until};
 
 use crate::data::{Data, QUOTA};
 use crate::user::User;
 
+/// Clears a full database, although the etcd image has no shell.
 pub fn only_a_kubeconfig() {
     let lab = Lab::shared(LabSpec::kubeadm("kubeadm")).unwrap();
     for node in 0..3 {
@@ -64,4 +65,47 @@ pub fn only_a_kubeconfig() {
         (output.code == Some(0)).then_some(()).ok_or(output.stderr)
     })
     .unwrap();
+}
+
+/// Removes a healthy member over ssh, but not while its node is the control-plane endpoint.
+pub fn shrink() {
+    let lab = Lab::temporary(LabSpec::kubeadm("shrink")).unwrap();
+    let (balancer, own) = (lab.network().host(), lab.node(2).address);
+    let user = User::new(format!("--ssh ubuntu@{own}"), &lab.ssh().wrapper_folder);
+    let shell = |script: &str| {
+        let (config, script) = (lab.kubeconfig(), base::shell::quote(script));
+        until("a successful command", PATIENCE, || {
+            let output = user.run(&format!(
+                "env KUBECONFIG={} sh -ec {script}",
+                config.display()
+            ));
+            (output.code == Some(0))
+                .then_some(output.stdout)
+                .ok_or(output.stderr)
+        })
+        .unwrap()
+    };
+    let admin = lab.node(0).host_path("/etc/kubernetes/admin.conf");
+    let remove = user.replace("remove n3 --yes");
+    for (source, edit) in [
+        (
+            "ConfigMap",
+            "kubectl -n kube-system get configmap kubeadm-config -oyaml | sed EDIT | kubectl replace -f -",
+        ),
+        ("admin.conf on", &format!("sed -i EDIT {}", admin.display())),
+    ] {
+        shell(&edit.replace("EDIT", &format!("s/{balancer}:/{own}:/")));
+        user.expect(&remove, 3, &["(control-plane-endpoint)", source]);
+        shell(&edit.replace("EDIT", &format!("s/{own}:/{balancer}:/")));
+    }
+    assert_eq!(user.count("event"), 0);
+    let report = user.expect(
+        &remove,
+        0,
+        &["Note: The API server on n3 uses only this member"],
+    );
+    assert!(!report.contains("To get back to three"));
+    let delete = report.lines().find(|line| line.contains("delete node"));
+    shell(delete.unwrap().trim().trim_start_matches("$ "));
+    assert_eq!(shell("kubectl get nodes -oname"), "node/n1\nnode/n2\n");
 }

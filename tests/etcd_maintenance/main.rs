@@ -10,8 +10,12 @@ mod backups;
 mod data;
 mod docker;
 mod kubeadm;
+mod passwords;
+mod pauses;
 mod systemd;
 mod user;
+
+use lab::setup::EtcdRelease;
 
 #[test]
 fn a_full_database_is_cleared() {
@@ -25,6 +29,10 @@ fn a_full_database_is_cleared() {
             "fragmented" => docker::fragmented,
             "archives" => backups::resumed_and_rehearsed,
             "k3s" => backups::k3s,
+            "passwords" => || passwords::all(&EtcdRelease::Bookworm),
+            "election" => pauses::a_long_election,
+            "pause" => pauses::a_long_pause,
+            "shrink" => kubeadm::shrink,
             other => panic!("there is no scenario {other}"),
         };
         scenarios.run(name, scenario);
@@ -35,4 +43,14 @@ fn a_full_database_is_cleared() {
 #[test]
 fn a_cluster_is_recovered_from_a_zip_that_recover_found() {
     backups::found_on_the_nodes();
+}
+
+#[test]
+fn passwords_work_with_a_learner_and_without_a_quorum() {
+    passwords::all(&EtcdRelease::Sid);
+}
+
+#[test]
+fn a_second_run_is_refused_during_the_alarm() {
+    pauses::a_second_run_is_refused_during_the_alarm();
 }

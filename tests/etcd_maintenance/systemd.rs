@@ -5,11 +5,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use lab::ServiceLab;
 use lab::Style::{Debian, Etcdadm, Kubespray};
-use lab::{Run, ServiceLab};
 
 use crate::data::{BLOBS, Data, QUOTA};
-use crate::user::{User, printed};
+use crate::user::{User, printed, signal};
 
 const REFUSED: i32 = 3;
 const VERIFIED: &str = "etcd accepts writes, and all members hold the same data";
@@ -38,13 +38,7 @@ pub fn full_database() {
 
     data.fill(1);
     let advice = user.advice("alarm-nospace");
-    shell(
-        0,
-        "fallocate -l $(($(df -k --output=avail /mnt | tail -1) - 60000))K /mnt/filler",
-    );
-    user.expect(&advice, REFUSED, &["(no-room)", "the disk of n1"]);
-    assert_eq!(user.count("event"), 0);
-    shell(0, "rm /mnt/filler");
+    space_is_checked_before_each_use(&lab, &user, &advice);
     data.assert_repairs("/registry/", || drop(user.expect(&advice, 0, &[VERIFIED])));
 
     // The alarm counts free pages too, so filling alone can leave the live data below the quota.
@@ -70,6 +64,37 @@ pub fn full_database() {
         shell(node, "systemctl stop etcd");
     }
     user.expect(&user.replace("snapshot alone.db"), 0, &["n1 had no quorum"]);
+}
+
+fn space_is_checked_before_each_use(lab: &ServiceLab, user: &User, defrag: &str) {
+    let leave = |kib: u32| {
+        let free = "$(df -k --output=avail /mnt | tail -1)";
+        let script = format!("rm -f /mnt/filler; fallocate -l $(({free} - {kib}))K /mnt/filler");
+        lab.shell(0, &script).unwrap();
+    };
+    leave(60_000);
+    user.expect(defrag, REFUSED, &["(no-room)", "the disk of n1"]);
+    // This is enough for the snapshot or for the copy, but not for both.
+    leave(149_000);
+    let beside = format!(
+        "{defrag} --snapshot-dir /proc/{}/root/mnt/snapshots",
+        lab.node(0).init_pid().unwrap()
+    );
+    user.expect(&beside, REFUSED, &["(no-room)", "may be on the disk of n1"]);
+    assert_eq!(user.count("event"), 0);
+
+    let mut run = user.run_until(&format!("{defrag} 2> errors"), "compact");
+    signal(&run, "STOP");
+    leave(60_000);
+    signal(&run, "CONT");
+    assert_eq!(run.wait().unwrap().code(), Some(REFUSED));
+    let text = user.expect(
+        "cat errors",
+        0,
+        &["(no-room)", "compact: done, and not undone"],
+    );
+    assert!(!text.contains("defragment n1:") && !text.contains("nothing was changed"));
+    lab.shell(0, "rm /mnt/filler").unwrap();
 }
 
 fn set_quota(lab: &ServiceLab, bytes: &str) {
@@ -100,12 +125,11 @@ fn a_dying_member_stops_the_run(lab: &ServiceLab, user: &User, command: &str) {
     let mark = r#""event":"done","step":"defragment""#;
     let before = user.count(mark);
     let mut child = user.run_until(command, "defragment");
-    let pid = child.id().to_string();
-    Run::new("kill").args(["-STOP", &pid]).ok().unwrap();
+    signal(&child, "STOP");
     let done = user.count(mark) - before;
     lab.shell(2, "systemctl kill --signal=KILL etcd; systemctl stop etcd")
         .unwrap();
-    Run::new("kill").args(["-CONT", &pid]).ok().unwrap();
+    signal(&child, "CONT");
     // It fails if the dead member was being defragmented, and otherwise refuses the next one.
     assert!(matches!(child.wait().unwrap().code(), Some(1 | REFUSED)));
     assert!(user.count(mark) - before <= done + 1);

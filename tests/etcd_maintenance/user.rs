@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use lab::loopback::EtcdProcesses;
 use lab::{Leash, Output, PATIENCE, until, user_command};
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -43,6 +44,21 @@ impl User {
                 std::env::var("PATH").unwrap()
             ),
         }
+    }
+
+    /// A user who reaches only the client ports of `cluster`.
+    pub fn of(cluster: &EtcdProcesses) -> Self {
+        let [ca, certificate, key] = cluster
+            .client_files()
+            .map(|path| path.display().to_string());
+        let endpoints = cluster.endpoints().join(",");
+        let access =
+            format!("--endpoints {endpoints} --cacert {ca} --cert {certificate} --key {key}");
+        Self::new(access, Path::new("/usr/bin"))
+    }
+
+    pub fn health(&self, arguments: &str) -> String {
+        format!("kubectl etcd-health {arguments} {}", self.access)
     }
 
     pub fn file(&self, name: &str) -> PathBuf {
@@ -85,9 +101,7 @@ impl User {
     /// The `defrag` command that health prints for `finding`, with `--yes`.
     pub fn advice(&self, finding: &str) -> String {
         until("the advice to defragment", PATIENCE, || {
-            let text = self
-                .run(&format!("kubectl etcd-health {}", self.access))
-                .stdout;
+            let text = self.run(&self.health("")).stdout;
             let is_advised = text.contains(finding) && !text.contains("Do not defragment yet");
             printed(&text, "defrag").filter(|_| is_advised).ok_or(text)
         })
@@ -124,4 +138,11 @@ pub fn printed(text: &str, verb: &str) -> Option<String> {
     let command =
         commands.find(|command| command.starts_with(&format!("kubectl etcd-replace {verb}")));
     Some(format!("{} --yes", command?))
+}
+
+pub fn signal(child: &Leash, signal: &str) {
+    lab::Run::new("kill")
+        .args(["-s", signal, &child.id().to_string()])
+        .ok()
+        .unwrap();
 }

@@ -208,7 +208,7 @@ fn the_cluster_shrinks_to_one(stand: &Stand) {
     // The second member's vote is needed for its own removal.
     for node in [2, 1] {
         let command = format!("remove {} --yes {access}", stand.name(node));
-        let phrases = ["tolerates no failure", "To get back to three members"];
+        let phrases = ["tolerates no failure", "To retire the node"];
         run(stand, &command, 0, &phrases);
         assert_retired(stand, node);
     }

@@ -311,6 +311,18 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
     },
     Entry {
+        name: "maintenance-pauses",
+        what: "defrag with passwords and a learner on etcd 3.4, during a long election, and with a pause that outlasts the lock",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "passwords,election,pause")],
+    },
+    Entry {
+        name: "kubeadm-shrink",
+        what: "a healthy member is removed over ssh, but not while its node is the control-plane endpoint",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "shrink")],
+    },
+    Entry {
         name: "kubeadm-node-gone",
         what: "a destroyed node is removed with only a kubeconfig, and kubeadm joins its successor",
         cargo: KUBEADM,

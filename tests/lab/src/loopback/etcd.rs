@@ -15,6 +15,8 @@ use crate::{Leash, PATIENCE, Run, until};
 #[derive(Debug)]
 pub struct EtcdProcesses {
     members: Vec<Member>,
+    /// Further flags for the members that start from now on.
+    pub flags: Vec<String>,
     binaries: EtcdBinaries,
     pki: Pki,
     directory: tempfile::TempDir,
@@ -30,12 +32,18 @@ struct Member {
 impl EtcdProcesses {
     /// Starts a cluster and waits until every member is healthy.
     pub fn start(release: &EtcdRelease, size: usize) -> Result<Self> {
+        Self::start_with(release, size, &[])
+    }
+
+    /// Starts a cluster with flags that are added to the usual ones, or override them.
+    pub fn start_with(release: &EtcdRelease, size: usize, flags: &[&str]) -> Result<Self> {
         let directory =
             tempfile::tempdir().map_err(LabError::file("create", "a temporary directory"))?;
         let pki = Pki::make(directory.path(), "etcd-ca")?;
         pki.issue("client", &CertificateFor::client("client", None))?;
         let mut cluster = Self {
             members: Vec::new(),
+            flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             binaries: EtcdBinaries::of(release)?,
             pki,
             directory,
@@ -122,7 +130,8 @@ impl EtcdProcesses {
                 .arg(self.pki.key(&name));
         }
         member.process = Some(
-            etcd.spawn()
+            etcd.args(&self.flags)
+                .spawn()
                 .map_err(LabError::file("start", &self.binaries.etcd))?
                 .into(),
         );
@@ -161,6 +170,19 @@ impl EtcdProcesses {
         })?;
         self.wait_healthy()?;
         Ok(path)
+    }
+
+    /// Sends a signal, such as `STOP`, to a member.
+    pub fn signal(&self, index: usize, signal: &str) -> Result<()> {
+        let id = self.members[index]
+            .process
+            .as_ref()
+            .map(|it| it.id().to_string());
+        Run::new("kill")
+            .args(["-s", signal])
+            .args(id)
+            .ok()
+            .map(drop)
     }
 
     /// Kills a member.

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Concurrent runs, long pauses and elections, on etcd processes.
+
+use std::thread;
+use std::time::Duration;
+
+use lab::loopback::EtcdProcesses;
+use lab::setup::EtcdRelease::Sid;
+use lab::{PATIENCE, until};
+
+use crate::data::{Data, QUOTA};
+use crate::user::{User, signal};
+
+const REFUSED: i32 = 3;
+/// This is longer than the lease of the lock.
+const LONG: Duration = Duration::from_secs(40);
+
+fn full_cluster(election_ms: u32) -> EtcdProcesses {
+    let quota = format!("--quota-backend-bytes={QUOTA}");
+    let election = format!("--election-timeout={election_ms}");
+    let cluster = EtcdProcesses::start_with(&Sid, 3, &[&quota, &election]).unwrap();
+    Data(&|| cluster.etcdctl(0)).fill(1);
+    cluster
+}
+
+pub fn a_second_run_is_refused_during_the_alarm() {
+    let cluster = full_cluster(3_000);
+    let user = User::of(&cluster);
+    let mut first = user.run_until(&user.replace("defrag --yes"), "snapshot");
+    signal(&first, "STOP");
+    let phrases = ["another process on this machine", "nothing was changed"];
+    user.expect(&user.replace("defrag m2 --yes"), REFUSED, &phrases);
+    signal(&first, "CONT");
+    assert!(first.wait().unwrap().success());
+}
+
+/// The leader restarts, and the others notice that after 25 to 50 seconds.
+pub fn a_long_election() {
+    let mut cluster = full_cluster(25_000);
+    let is_leader = |index: &usize| {
+        Data(&|| cluster.etcdctl(*index))
+            .etcdctl(&["endpoint", "status"])
+            .contains(", true,")
+    };
+    let leader = (0..3).find(is_leader).unwrap();
+    let user = User::of(&cluster);
+    let mut run = user.run_until(
+        &user.replace("defrag --yes --command-timeout 2s"),
+        "compact",
+    );
+    signal(&run, "STOP");
+    cluster.kill(leader);
+    cluster.join(leader).unwrap();
+    signal(&run, "CONT");
+    assert!(run.wait().unwrap().success());
+}
+
+/// SIGSTOP stands in for a disk that is slow enough for the lock to expire.
+pub fn a_long_pause() {
+    let cluster = EtcdProcesses::start(&Sid, 1).unwrap();
+    let (user, data) = (User::of(&cluster), Data(&|| cluster.etcdctl(0)));
+    assert!((0..200).all(|name| data.put(name % 150)));
+    data.etcdctl(&["compact", "--physical", "201"]);
+    until("reclaimable space", PATIENCE, || {
+        data.put(0);
+        let plan = user.run(&user.replace("defrag m0 --dry-run"));
+        (plan.code == Some(4)).then_some(()).ok_or(plan.stdout)
+    })
+    .unwrap();
+    let mut run = user.run_until(&user.replace("defrag m0 --yes"), "defragment");
+    while !std::fs::read_to_string(cluster.log(0))
+        .unwrap()
+        .contains("defragmenting")
+    {
+        assert_eq!(run.try_wait().unwrap(), None);
+    }
+    cluster.signal(0, "STOP").unwrap();
+    thread::sleep(LONG);
+    cluster.signal(0, "CONT").unwrap();
+    assert!(run.wait().unwrap().success());
+
+    until("a refusal while etcdctl defragments", PATIENCE, || {
+        let etcdctl = cluster.etcdctl(0).args(["defrag", "--command-timeout=1m"]);
+        let other = thread::spawn(|| etcdctl.ok());
+        let text = user.run(&user.replace("defrag --yes")).stderr;
+        other.join().unwrap().unwrap();
+        text.contains("m0 is already being defragmented")
+            .then_some(())
+            .ok_or(text)
+    })
+    .unwrap();
+}
