@@ -19,6 +19,9 @@ const USUAL_RATE: u64 = 50_000_000;
 const SLOW_RATE: u64 = 20_000_000;
 /// kubeadm's liveness probe allows 8 failures, 10 s apart, with a timeout of 15 s.
 const PROBE_SECONDS: u64 = 95;
+/// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
+/// and etcd in one process (k3s#2615).
+const LEASE_SECONDS: u64 = 10;
 /// A leader sends a snapshot to a member that is 5,000 entries behind. This leaves a margin.
 const MAX_LAG: u64 = 1_000;
 
@@ -66,6 +69,12 @@ impl MemberView<'_> {
         Duration::from_secs(self.bytes_in_use() / USUAL_RATE + 1)
     }
 
+    /// Whether any client is defragmenting it. Early releases of 3.4 and 3.5 lack this metric.
+    fn is_being_defragmented(&self) -> bool {
+        let metrics = self.seen.metrics.value();
+        metrics.and_then(|it| it.now.values.get("etcd_disk_defrag_inflight")) > Some(&0.0)
+    }
+
     /// Whether the kubelet could kill it during a defragmentation on a slow disk.
     pub fn defrag_may_outlast_probe(&self) -> bool {
         let has_probe = self
@@ -92,8 +101,70 @@ impl ClusterView<'_> {
         applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG)
     }
 
+    /// Whether k3s could exit during the member's defragmentation on a slow disk.
+    pub fn defrag_may_stop_k3s(&self, member: &MemberView<'_>) -> bool {
+        self.observation.distribution() == Some(Distribution::K3s)
+            && member.bytes_in_use() / SLOW_RATE >= LEASE_SECONDS
+    }
+
+    /// Whether a learner would keep raising the alarm after the voters are defragmented.
+    pub(crate) fn is_full_learner(&self, member: &MemberView<'_>) -> bool {
+        member.seen.is_learner()
+            && member.is_nearly_full()
+            && (self.has_nospace_alarm() || member.may_shrink())
+    }
+
+    pub(crate) fn full_learner(&self) -> Option<Refusal> {
+        let learner = self.own().find(|member| self.is_full_learner(member))?;
+        let sentence = format!(
+            "the learner {} has used over 90% of its quota, and etcd cannot defragment a learner",
+            learner.label()
+        );
+        let (remedy, commands) = match self.removal(learner)? {
+            Ok(command) => (
+                "Remove it, and then defragment. It has no vote, and it can join again afterwards."
+                    .to_owned(),
+                vec![command, self.commands().defrag_command()],
+            ),
+            Err(blocker) => (
+                format!(
+                    "It must be removed first, but {}. {}",
+                    blocker.sentence, blocker.remedy
+                ),
+                blocker.commands,
+            ),
+        };
+        Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with(commands))
+    }
+
+    /// Names the members whose size health reports, but which a defragmentation does not help.
+    pub fn left_by_defrag(&self) -> Option<String> {
+        let is_left = |member: &&MemberView<'_>| match member.needs_defrag() {
+            true => member.seen.is_learner(),
+            false => member
+                .seen
+                .status
+                .value()
+                .is_some_and(|it| is_near_quota(member, it)),
+        };
+        let names = Some(labels(self.own().filter(is_left))).filter(|names| !names.is_empty())?;
+        Some(format!(
+            "The size of {names} still needs attention, because a defragmentation shrinks neither \
+             live data nor a learner. `kubectl etcd-health` has the details."
+        ))
+    }
+
     /// Every blocker of a defragmentation, the most fundamental first.
     pub fn defrag_blockers(&self) -> Vec<Refusal> {
+        if let Some(busy) = self
+            .members
+            .iter()
+            .find(|m| m.listed().is_some() && m.is_being_defragmented())
+        {
+            let sentence = format!("{} is already being defragmented", busy.label());
+            let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
+            return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
+        }
         if let Some(lost) = quorum::lost(&Candidate::new(self.clone(), Target::default())) {
             return vec![lost];
         }
@@ -120,6 +191,18 @@ impl ClusterView<'_> {
             blockers
                 .push(Refusal::new(RefusalId::CorruptSurvivor, sentence, remedy).with(health()));
         }
+        let mut healthy = self.voters().filter(|member| member.health.is_healthy());
+        if let Some(error) = healthy.find_map(|m| m.seen.status.error().or(m.seen.alarms.error())) {
+            let sentence = format!(
+                "the size or the alarms of a member are unknown: {}",
+                error.message
+            );
+            blockers.push(
+                Refusal::new(RefusalId::MemberUnhealthy, sentence, "Check that member.")
+                    .with(health()),
+            );
+        }
+        blockers.extend(self.full_learner());
         blockers.extend(self.voters().find_map(|member| self.defrag_defect(member)));
         blockers
     }
@@ -214,7 +297,9 @@ impl ClusterView<'_> {
         };
         let remedy = format!(
             "No key was deleted. {uses}\nDelete what you do \
-             not need, which works during the alarm. Or raise the quota, one member at a time: {setting}. \
+             not need. During the alarm, Kubernetes cannot delete an object that has a finalizer or a \
+             grace period, such as a running Pod, because it updates the object first.\nOr \
+             raise the quota, one member at a time: {setting}. \
              Then run this command again."
         );
         Some(

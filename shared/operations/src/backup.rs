@@ -61,6 +61,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         .hinted("omit `--via api-exec`"));
     }
     let view = ClusterView::new(&observation);
+    check_login(&view, &context)?;
     let source = view
         .own()
         .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
@@ -157,4 +158,21 @@ fn also_needed(distribution: Option<Distribution>) -> &'static str {
             "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
         }
     }
+}
+
+fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
+    if let Some(refusal) = view.login_refusal() {
+        return Err(ShownError::failed(refusal.sentence).hinted(refusal.remedy));
+    }
+    if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_log_in()) {
+        return Ok(());
+    }
+    let error =
+        ShownError::failed("a snapshot needs a login, and etcd accepts none without a quorum");
+    Err(error.hinted(format!(
+        "If etcd runs with --client-cert-auth, pass a certificate whose common name is root with \
+         `--cert` and `--key`, and omit `--user`. Otherwise use `recover`, which reads the members' \
+         files. This prints its command:\n  {}",
+        context.options.health_command()
+    )))
 }

@@ -109,3 +109,26 @@ fn the_alarm_stays_while_any_member_is_nearly_full() {
     let remedy = view.over_quota(Some(id(1)), &[]).unwrap().remedy;
     assert_eq!(remedy, "Defragment them too.");
 }
+
+#[test]
+fn an_unreadable_size_blocks() {
+    let mut observation = cluster(3);
+    at(&mut observation, 2).status = Probe::failed(ProbeErrorKind::NoAnswer, "timed out");
+    assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
+}
+
+#[test]
+fn only_k3s_may_exit_during_a_pause_of_ten_seconds() {
+    use crate::model::Distribution::{K3s, Rke2};
+    for (distribution, megabytes, may_exit) in
+        [(K3s, 199, false), (K3s, 200, true), (Rke2, 200, false)]
+    {
+        let mut observation = cluster(1);
+        observation.access.distribution = Some(distribution);
+        change(&mut observation, 1, |it| {
+            it.db_size_in_use_bytes = megabytes * 1_000_000
+        });
+        let view = ClusterView::new(&observation);
+        assert_eq!(view.defrag_may_stop_k3s(&view.members[0]), may_exit);
+    }
+}
