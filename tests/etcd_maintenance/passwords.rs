@@ -34,7 +34,9 @@ pub fn all(release: &EtcdRelease) {
         .push("--quota-backend-bytes=15000000".to_owned());
     cluster.join(3).unwrap();
     until("a healthy learner", PATIENCE, || {
-        let report = user.run(&user.health(&format!("{ROOT} -ojson"))).json();
+        user.run(&user.health(&format!("{ROOT} -ojson > report")));
+        let report = std::fs::read(user.file("report")).unwrap();
+        let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
         let is_healthy = report["healthy_members"].as_array().unwrap().len() == 4;
         is_healthy
             .then_some(())

@@ -42,6 +42,7 @@ impl DockerNode {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: None,
             notes: Vec::new(),
         };
         let Some(inspect) = found.template().cloned() else {

@@ -56,6 +56,7 @@ impl ServiceManager {
             forbidden: Vec::new(),
             record: seen.record,
             joins_itself: self.rancher.is_some(),
+            dependent_api_server: None,
             notes: Vec::new(),
         };
         view.data.paths_on_node = service.places.to_set_aside();

@@ -48,6 +48,7 @@ impl StaticPodNode {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: manifests.api_servers.dependent(&self.node),
             notes: Vec::new(),
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {
@@ -56,7 +57,6 @@ impl StaticPodNode {
                     .to_owned(),
             );
         }
-        view.dependent_api_server = manifests.api_servers.dependent(&self.node);
         view.obstacles
             .extend(self.watch.obstacle(&manifests.api_servers).await);
         let Some(template) = manifests.current().or(manifests.last_kept.as_ref()) else {

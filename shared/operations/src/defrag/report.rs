@@ -90,7 +90,10 @@ impl Defrag {
         Summary {
             schema: "kubectl-etcd/defrag-plan/v1",
             cluster_id: self.observation.cluster_id,
-            title: format!("defragment cluster {cluster}"),
+            title: match cluster.as_str() {
+                "" => String::new(),
+                id => format!("defragment cluster {id}"),
+            },
             confirmation: cluster,
             facts: Vec::from_iter(
                 self.had_alarm

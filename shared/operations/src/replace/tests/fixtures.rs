@@ -172,6 +172,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: None,
             notes: Vec::new(),
         },
         foreign_lock: None,
