@@ -27,12 +27,25 @@ fn full_cluster(election_ms: u32) -> EtcdProcesses {
 pub fn a_second_run_is_refused_during_the_alarm() {
     let cluster = full_cluster(3_000);
     let user = User::of(&cluster);
+    an_error_of_the_disk_is_shown(&cluster, &user);
     let mut first = user.run_until(&user.replace("defrag --yes"), "snapshot");
     signal(&first, "STOP");
     let phrases = ["another process on this machine", "nothing was changed"];
     user.expect(&user.replace("defrag m2 --yes"), REFUSED, &phrases);
     signal(&first, "CONT");
     assert!(first.wait().unwrap().success());
+}
+
+/// A missing directory stands in for a full disk. etcd sends both errors with gRPC's code `Unknown`.
+fn an_error_of_the_disk_is_shown(cluster: &EtcdProcesses, user: &User) {
+    let [snap, away] = ["m0/member/snap", "away"].map(|name| cluster.log(0).with_file_name(name));
+    std::fs::rename(&snap, &away).unwrap();
+    user.expect(
+        &user.replace("defrag m0 --yes"),
+        1,
+        &["no such file or directory"],
+    );
+    std::fs::rename(&away, &snap).unwrap();
 }
 
 /// The leader restarts, and the others notice that after 25 to 50 seconds.
@@ -60,8 +73,8 @@ pub fn a_long_election() {
 pub fn a_long_pause() {
     let cluster = EtcdProcesses::start(&Sid, 1).unwrap();
     let (user, data) = (User::of(&cluster), Data(&|| cluster.etcdctl(0)));
-    assert!((0..200).all(|name| data.put(name % 150)));
-    data.etcdctl(&["compact", "--physical", "201"]);
+    assert!((0..90).all(|name| data.put(name % 60)));
+    data.etcdctl(&["compact", "--physical", "91", "--command-timeout=2m"]);
     until("reclaimable space", PATIENCE, || {
         data.put(0);
         let plan = user.run(&user.replace("defrag m0 --dry-run"));

@@ -105,6 +105,15 @@ impl Candidate<'_> {
         blockers.into_iter().flatten().collect()
     }
 
+    /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
+    pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
+        let text = "Take it out of your load balancers and of the configuration from which the nodes \
+                    are installed, and shut it down.";
+        let delete = self.steps_after_removal(node).into_iter();
+        let delete = delete.filter(|step| step.contains("delete node"));
+        [text.to_owned()].into_iter().chain(delete).collect()
+    }
+
     /// Whether the target is an entry that never started, or a learner.
     pub fn is_joining(&self) -> bool {
         self.entry()

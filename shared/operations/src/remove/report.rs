@@ -132,14 +132,18 @@ impl Removal {
             )),
         }
         let goal = match quorum.voters {
+            _ if self.record.is_shrink => "To retire the node",
             ..3 => "To get back to three members",
             _ => "To add a member in its place",
         };
-        let steps = (1..).zip(candidate.steps_after_removal(&self.record.node));
+        let steps = (1..).zip(match self.record.is_shrink {
+            true => candidate.steps_to_retire(&self.record.node),
+            false => candidate.steps_after_removal(&self.record.node),
+        });
         let mut steps: String = steps
             .map(|(number, step)| format!("\n  {number}. {step}"))
             .collect();
-        if !steps.contains(&candidate.join_command()) {
+        if !self.record.is_shrink && !steps.contains(&candidate.join_command()) {
             steps += &format!(
                 "\nIf the machine already has its etcd definition and certificates, this joins it:\n  {}",
                 candidate.join_command()
