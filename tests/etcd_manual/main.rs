@@ -78,6 +78,9 @@ fn run(site: &Site, case: &Case, transcript: &Path) -> String {
         // An operator who sees an error stops there.
         if let Err(error) = step.run(site) {
             operator.note(&format!("# The step failed: {error}"));
+            let is_expected =
+                case.name.contains("/without-") && !error.to_string().contains("deadline exceeded");
+            assert!(is_expected, "the case was not set up: {error}");
             break;
         }
         writes.record(step);

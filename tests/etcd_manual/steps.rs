@@ -129,6 +129,9 @@ impl Step {
 fn change_members(site: &Site, words: &[String]) -> Result<()> {
     let is_stopped_member_listed = || words[0] == "add" && site.members().len() == NODES.len();
     until("a membership change", PATIENCE, || {
+        // A change that is sent during an election gets no response.
+        let read = site.etcdctl(0).args(["--command-timeout=2s", "get", "/"]);
+        read.ok().map_err(|error| error.to_string())?;
         match site.etcdctl(0).arg("member").args(words).ok() {
             Err(error)
                 if error.to_string().contains("unhealthy cluster")

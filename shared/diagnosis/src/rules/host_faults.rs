@@ -32,7 +32,14 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let mut finding = match (finding.id.as_str(), ownership, file_system) {
         ("perm", Some((directory, found)), _) => denied(view, member, finding, directory, found),
         ("disk-full", _, Some(found)) => full(view, member, finding, found),
-        ("perm" | "disk-full", ..) => return without_facts(view, member, finding),
+        ("perm" | "disk-full", ..)
+            if !matches!(view.observation.access.via, Via::Ssh | Via::Local) =>
+        {
+            return finding.shown_by(
+                "node",
+                "the owner and the disk usage are only read with `--ssh`",
+            );
+        }
         _ => return finding,
     };
     // A short report shows only the first lines, and the log line repeats the title.
@@ -48,24 +55,6 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
-fn without_facts(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
-    if !matches!(view.observation.access.via, Via::Ssh | Via::Local) {
-        return finding.shown_by(
-            "node",
-            "the owner and the disk usage are only read with `--ssh`",
-        );
-    }
-    let program = if finding.id == "perm" {
-        ["namei", "-l"]
-    } else {
-        ["df", "-h"]
-    };
-    let command = member
-        .storage()
-        .map(|it| join(program.into_iter().chain([it.data_dir.as_str()])));
-    finding.with_commands(command.map(|it| view.commands().on_member(member.seen, &it)))
-}
-
 fn denied(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -73,10 +62,6 @@ fn denied(
     directory: &str,
     ownership: &Ownership,
 ) -> Finding {
-    let on_node = |words: &[&str]| {
-        view.commands()
-            .on_member(member.seen, &join(words.iter().copied()))
-    };
     let user = ownership.user.as_str();
     let Some(file) = &ownership.obstacle else {
         return finding
@@ -87,8 +72,7 @@ fn denied(
             .remedied(
                 "The owner and the mode are correct now. If the member still fails, check the \
                  directories above, the path in its log, and the SELinux label.",
-            )
-            .with_command(on_node(&["namei", "-l", directory]));
+            );
     };
     let facts = format!(
         "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
@@ -116,7 +100,10 @@ fn denied(
         .remedied(format!(
             "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
         ))
-        .with_command(on_node(&["sh", "-c", &script]))
+        .with_command(
+            view.commands()
+                .on_member(member.seen, &join(["sh", "-c", &script])),
+        )
 }
 
 fn full(
