@@ -16,8 +16,6 @@ const TARGET: usize = 1;
 fn a_member_is_replaced_with_the_arm64_helper() {
     let launcher = arm64::launcher().unwrap();
     let operator = Operator::new("arm64", [Etcdadm; 3]);
-    a_helper_that_cannot_detach_changes_nothing(&operator);
-
     operator.lab.corrupt(TARGET).unwrap();
     for node in operator.lab.nodes() {
         arm64::install(node).unwrap();
@@ -45,7 +43,9 @@ fn a_member_is_replaced_with_the_arm64_helper() {
 }
 
 /// A missing file stands in for a policy, such as fapolicyd's, that forbids the execution.
-fn a_helper_that_cannot_detach_changes_nothing(operator: &Operator) {
+#[test]
+fn a_helper_that_cannot_detach_changes_nothing() {
+    let operator = Operator::new("detach", [Etcdadm; 3]);
     let helper = HelperSource::default().program(std::env::consts::ARCH);
     let helper = arm64::with_own_path(&helper.unwrap(), "/proc/self/nil").unwrap();
     let path = operator.lab.directory().join("helper");

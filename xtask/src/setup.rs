@@ -16,7 +16,6 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// All of it.
     pub fn everything() -> Self {
         Self { etcd: None }
     }
@@ -44,9 +43,6 @@ impl Setup {
         let reference = setup::ReferenceClient::build()?;
         printer.data(&format!("reference etcd client: {}", reference.display()));
         printer.data(&format!("promtool: {}", setup::promtool()?.display()));
-        let arm64 = setup::Arm64Tools::get()?;
-        printer.data(&format!("Rust for arm64: {}", arm64.rust.display()));
-        printer.data(&format!("qemu for arm64: {}", arm64.qemu.display()));
         for suite in ["bookworm", "trixie", "sid"] {
             let engine = setup::docker_engine(suite)?;
             printer.data(&format!("docker engine {}: Debian {suite}", engine.version));

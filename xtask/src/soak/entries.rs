@@ -40,6 +40,23 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("INSPECT_RUN_CASES", "300")],
     },
     Entry {
+        name: "helper-arm64",
+        what: "the node helper's tests and one replacement over ssh, with its arm64 build under qemu",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "helper_arm64",
+            "--test",
+            "etcd_services",
+            "--",
+            "commands::",
+            "arm64",
+        ],
+        env: &[],
+    },
+    Entry {
         name: "simulation",
         what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
         cargo: &["test", "--package=operations", "--lib", "simulation"],
