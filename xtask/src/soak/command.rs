@@ -8,20 +8,21 @@ use clap::Args;
 use cli::output::Printer;
 
 use super::entries::{ENTRIES, Entry};
+use super::filters;
 
 /// `cargo xtask soak`
 #[derive(Debug, Args)]
 pub struct Soak {
-    /// Which ones; all without
+    /// The entries to run [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Only say what there is
+    /// List the entries and run nothing
     #[arg(long)]
     list: bool,
 }
 
 impl Soak {
-    /// Runs them one after the other and says at the end how each ended.
+    /// Runs the entries in turn, and then prints the result of each.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         if self.list {
             for entry in ENTRIES {
@@ -33,6 +34,9 @@ impl Soak {
         // An entry builds only its own test, and could run an outdated binary of another plugin.
         if !cargo(&["test", "--workspace", "--features=lab", "--no-run"], &[])? {
             return Ok(ExitCode::FAILURE);
+        }
+        for entry in &chosen {
+            filters::check(entry)?;
         }
         let mut lines = Vec::new();
         let mut is_good = true;

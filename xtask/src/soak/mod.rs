@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `cargo xtask soak`: what takes longer than CI has, run for as long as it takes.
+//! `cargo xtask soak`: the tests that take too long for CI.
 
 mod command;
 mod entries;
+mod filters;
 
 pub use command::Soak;
