@@ -87,6 +87,7 @@ impl ClusterView<'_> {
             return Remedy {
                 text,
                 commands: vec![self.recover_command()],
+                ..Remedy::default()
             };
         }
         let run = self.commands();
@@ -105,7 +106,7 @@ impl ClusterView<'_> {
                 text += " The commands before it save an optional backup.";
             }
             commands.push(self.recover_command());
-            return Remedy { text, commands };
+            return Remedy::new(text, commands);
         }
         let down = intact
             .into_iter()
@@ -158,9 +159,8 @@ impl ClusterView<'_> {
         let commands = paused
             .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
             .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
-            .chain((needs_check || is_incomplete).then(|| self.recover_command()))
-            .collect();
-        Remedy { text, commands }
+            .chain((needs_check || is_incomplete).then(|| self.recover_command()));
+        Remedy::new(text, commands)
     }
 }
 
@@ -180,7 +180,9 @@ pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         let remedy = "Check that this machine can reach the members.";
         return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
     }
-    let Remedy { mut text, commands } = view.quorum_remedy();
+    let Remedy {
+        mut text, commands, ..
+    } = view.quorum_remedy();
     if candidate.is_new_member
         && candidate
             .entry()

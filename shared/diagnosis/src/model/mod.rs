@@ -2,6 +2,7 @@
 
 //! Plain data of the pipeline: serialisable, no I/O in here.
 
+mod choice;
 mod distribution;
 mod etcd_config;
 mod finding;
@@ -17,10 +18,12 @@ mod probe;
 mod process;
 mod refusal;
 mod refusal_id;
+mod storage;
 mod tls;
 mod verdict;
 mod version;
 
+pub use choice::Choice;
 pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use finding::{Evidence, Finding, FindingId, Remedy, Severity, Subject};
@@ -44,6 +47,7 @@ pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
+pub use storage::{DiskEntry, FileAccess, FileSystem, Ownership, StorageFacts};
 pub use tls::{CertificateFacts, TlsObservation};
 pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, SkippedChecks, Verdict};
 pub use version::Version;
