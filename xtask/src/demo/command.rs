@@ -76,7 +76,13 @@ fn build() -> Result<PathBuf, ShownError> {
     // Read first, because the build may replace this binary.
     let own = std::env::current_exe().unwrap_or_default();
     let status = crate::cargo::cargo()
-        .args(["build", "--workspace", "--bins"])
+        // Selecting xtask too keeps the features of the libraries that were just compiled for it.
+        .args(["build", "--no-default-features", "--package=xtask"])
+        .args(["--package=kubectl-etcd-health", "--bin=kubectl-etcd_health"])
+        .args([
+            "--package=kubectl-etcd-replace",
+            "--bin=kubectl-etcd_replace",
+        ])
         .status()
         .map_err(|error| ShownError::failed("cannot start cargo").caused_by(error))?;
     if !status.success() {

@@ -50,10 +50,19 @@ impl Workspace {
         Ok(result.and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string())))
     }
 
-    async fn run_inspector(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
+    #[cfg(feature = "inspector")]
+    async fn inspector_binary(&self) -> Option<Vec<u8>> {
         let header = (self.machine).read_range("/proc/self/exe", 0, inspector::HEADER_BYTES);
-        let header = in_time(header).await.unwrap_or_default();
-        let binary = inspector::binary_like(&header)
+        inspector::binary_like(&in_time(header).await.ok()?)
+    }
+
+    #[cfg(not(feature = "inspector"))]
+    async fn inspector_binary(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    async fn run_inspector(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
+        let binary = (self.inspector_binary().await)
             .ok_or("this build has no inspector for the node's architecture")?;
         let command = [&["exec", HELPER_INPUT], arguments].concat();
         let output = in_time(self.machine.run_helper(&command, &binary)).await;
