@@ -40,6 +40,23 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("INSPECT_RUN_CASES", "300")],
     },
     Entry {
+        name: "helper-arm64",
+        what: "the node helper's tests and one replacement over ssh, with its arm64 build under qemu",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "helper_arm64",
+            "--test",
+            "etcd_services",
+            "--",
+            "commands::",
+            "arm64",
+        ],
+        env: &[],
+    },
+    Entry {
         name: "simulation",
         what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
         cargo: &["test", "--package=operations", "--lib", "simulation"],
@@ -309,6 +326,18 @@ pub const ENTRIES: &[Entry] = &[
         what: "a snapshot, and a NOSPACE alarm cleared, on kubeadm with only a kubeconfig",
         cargo: MAINTENANCE,
         env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
+    },
+    Entry {
+        name: "maintenance-pauses",
+        what: "defrag with passwords and a learner on etcd 3.4, during a long election, and with a pause that outlasts the lock",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "passwords,election,pause")],
+    },
+    Entry {
+        name: "kubeadm-shrink",
+        what: "a healthy member is removed over ssh, but not while its node is the control-plane endpoint",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "shrink")],
     },
     Entry {
         name: "kubeadm-node-gone",

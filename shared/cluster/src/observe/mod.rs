@@ -8,6 +8,7 @@ mod gather;
 mod health_page;
 mod history_hashes;
 mod http_listener;
+mod login;
 mod named;
 mod neighbours;
 mod owners;

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{PAUSE, Retry};
-use diagnosis::model::RefusalId;
+use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use node::NodeError;
 use node::view::LockHolder;
 
 use super::key::{self, Attempt};
 use crate::{Context, Failure, refuse};
 
-/// How long a request for the lock is repeated while the members may be electing a leader.
-const ELECTION_SECONDS: u32 = 15;
+/// How long a failed request for the lock is repeated, apart from the wait for an election.
+const RETRY_SECONDS: u32 = 15;
 
 /// The lease of a process that has exited expires within this time, even if a new leader restarts it.
 const EXPIRY: Duration = key::TIME_TO_LIVE.saturating_mul(2);
@@ -42,6 +42,15 @@ impl Context {
         self.write_lock_file().await
     }
 
+    /// Writes the key with a new lease, because the old one can expire while a member is paused. This
+    /// is refused if another run has taken the lock.
+    pub async fn renew_lock(&mut self) -> Result<(), Failure> {
+        match self.lease.id.take() {
+            Some(_) => self.take_key().await,
+            None => Ok(()),
+        }
+    }
+
     /// Shows that etcd accepts writes, by writing the lock's key again.
     pub async fn test_write(&mut self) -> Result<(), Failure> {
         self.may_change().await?;
@@ -56,7 +65,9 @@ impl Context {
             Some(_) => {
                 format!("{reason}, so only the lock file on the node prevents a concurrent run")
             }
-            None => format!("{reason}, so no lock prevents a concurrent run"),
+            None => {
+                format!("{reason}, so no lock prevents a concurrent run by another user or machine")
+            }
         });
     }
 
@@ -64,7 +75,7 @@ impl Context {
     /// has exited, or else when its lease expires.
     async fn take_key(&mut self) -> Result<(), Failure> {
         let (began, exited) = (Instant::now(), self.run().tokens);
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         let mut progress = None;
         loop {
             let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
@@ -87,10 +98,14 @@ impl Context {
                     progress.get_or_insert_with(|| self.progress(text, None));
                 }
                 Err(error) if key::writes_are_forbidden(&error) => {
+                    self.lock_locally()?;
                     self.warn_without_key(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
-                Err(_) if retry.again() => {}
+                Err(error) if error.class() == ProbeErrorKind::Auth => {
+                    return refuse(Refusal::not_permitted(&error.to_string()));
+                }
+                Err(_) if retry.again() => self.wait_for_election().await,
                 Err(error) => return Err(error.into()),
             }
             self.pause().await?;
@@ -159,6 +174,7 @@ impl Context {
     /// Call this before every change. It fails after Ctrl-C, and unless this process holds the lock.
     pub async fn may_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
+        self.has_changed.set(true);
         self.check_lock(true).await
     }
 
@@ -166,7 +182,7 @@ impl Context {
         if self.lease.id.get().is_none() {
             return self.check_lock_file().await;
         }
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         loop {
             let holder = async { Ok::<_, Failure>(key::holder(&self.survivor().await?).await?) };
             match holder.await {
@@ -181,6 +197,7 @@ impl Context {
                     tokio::time::sleep(PAUSE).await;
                 }
             }
+            self.wait_for_election().await;
         }
     }
 
@@ -216,7 +233,7 @@ impl Context {
             return Ok(());
         }
         let mut released = self.release_key().await;
-        let mut retry = Retry::for_seconds(ELECTION_SECONDS);
+        let mut retry = Retry::for_seconds(RETRY_SECONDS);
         while released.is_err() && retry.again() {
             // A member that was just restarted may be needed for the quorum.
             tokio::time::sleep(PAUSE).await;

@@ -48,6 +48,7 @@ impl StaticPodNode {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: manifests.api_servers.dependent(&self.node),
             notes: Vec::new(),
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {
