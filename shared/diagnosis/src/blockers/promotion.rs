@@ -52,6 +52,7 @@ impl Candidate<'_> {
             managed,
             cluster::lists_differ(self),
             cluster::hashes_differ(self),
+            self.view.full_learner(),
             self.learner_not_ready(),
         ];
         blockers.into_iter().flatten().collect()

@@ -174,7 +174,11 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
             if members[at].1 != Corrupt {
                 state.node.runtime = RuntimeState::Running;
             }
-            assert_eq!(refusals::check(&state, &options), [], "{command}");
+            for refusal in refusals::check(&state, &options) {
+                assert!(refusal.id.asks_for_consent(), "{command}: {refusal:?}");
+                assert!(refusal.commands[0].contains(refusal.id.override_flag().unwrap()));
+                options.choices.overridden.push(refusal.id);
+            }
 
             // Its entry is kept, so the member list does not change.
             if members[at].1 == Unstarted && members[at].0 != Removed {
