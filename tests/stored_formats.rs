@@ -110,3 +110,14 @@ fn the_journal_of_a_removal_is_read() {
     assert_eq!(runs[0].operation, engine::Kind::Remove);
     assert_eq!(runs[0].outcome, Some(Outcome::Removed));
 }
+
+/// First written by commit a1786ac.
+#[test]
+fn the_journal_of_a_promotion_is_read() {
+    let runs = load_all(&fixture("../format-promotion")).unwrap();
+    for line in read(runs[0].folder.join(JOURNAL)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(runs[0].operation, engine::Kind::Promote);
+    assert_eq!(runs[0].outcome, Some(Outcome::Promoted));
+}
