@@ -184,6 +184,8 @@ impl Site {
             "--user",
             OWNER,
         ])
+        // As with `docker run --detach`, no client is attached to the output.
+        .arg("--attach=stdin")
         .arg(format!("--volume={VOLUME}:/var/lib/rancher/etcd"))
         .args([
             "--volume=/etc/kubernetes:/etc/kubernetes",

@@ -190,6 +190,7 @@ impl<'a> Candidate<'a> {
             .distribution()
             .is_some_and(crate::model::Distribution::joins_itself)
             || (is_safe && !self.no_learner)
+            || (!self.adds() && self.entry().is_some_and(|entry| entry.is_learner))
             || (self.unsafe_learner && self.other_voters().count() == 1)
     }
 

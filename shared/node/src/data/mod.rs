@@ -30,6 +30,6 @@ pub use db_lock::lock_database;
 pub use inspect::{DataInspection, inspect, mount_inside, mount_point};
 pub use manual_commands::set_aside_by_hand;
 pub use places::{AsideDir, Places};
-pub use run_files::{release, write_lock, write_record};
+pub use run_files::{create_data_dir, release, write_lock, write_record};
 pub use settings_file::replace_settings_file;
 pub use version::{etcd_version, logged_version, tagged_version};

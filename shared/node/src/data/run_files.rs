@@ -42,6 +42,20 @@ pub async fn write_lock(
     ))))
 }
 
+/// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
+/// owner of its parent, in which etcd would have created it.
+pub async fn create_data_dir(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+    let path = places.data_dir.as_str();
+    let lines = runner.run(&["stat", path], None).await?;
+    let is_absent = |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == node_helper::Kind::Absent);
+    if !lines.iter().any(is_absent) {
+        return Ok(());
+    }
+    let parent = format!("{path}/..");
+    let words = ["mkdir", path, "--", "like", &parent, path, "--private"];
+    check(runner.place(), runner.run(&words, None).await?).map(drop)
+}
+
 /// A lock file that cannot be parsed still counts as a lock.
 pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
     serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {

@@ -85,10 +85,13 @@ impl MemberManager for DockerNode {
         })
     }
 
-    async fn member_data(&self, _: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
+    async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let template = self.template().await?;
         self.invalidate();
         let runner = self.runner(&template).await?;
+        if let Some(runner) = runner.as_ref().filter(|_| access == DataAccess::Lock) {
+            data::create_data_dir(runner, &template.places).await?;
+        }
         Ok(runner.map(|runner| MemberData {
             runner: Rc::new(runner),
             places: template.places,
