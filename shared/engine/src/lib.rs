@@ -7,9 +7,11 @@
 //! Ctrl-C, shows progress and prints the report. [`command`] has the entry points.
 
 mod backend;
+mod changes;
 mod cluster;
 pub mod command;
 mod context;
+mod election;
 pub mod endpoints;
 pub mod exit;
 mod failure;

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
+use super::login::SharedLogin;
 use super::owners::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::{
@@ -66,7 +67,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         verifier: strict_verifier(&access.tls)?,
         skips_verification: access.tls.insecure,
         call_timeout: settings.command_timeout,
-        login: access.login.clone(),
+        login: access.login.clone().map(SharedLogin::new),
         sample: options.sample,
     };
     let (notify, response_receiver) = mpsc::unbounded_channel();
@@ -177,7 +178,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     report.notes = collector.notes;
     let failures = collector.without_process.into_iter();
     report.without_process = failures.map(|(_, note)| note).collect();
-    Ok(Observation {
+    let mut observation = Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
         access: report,
@@ -187,7 +188,11 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         hash_revision,
         kubernetes: collector.kubernetes,
         manifest_folders,
-    })
+    };
+    if !options.without_hash {
+        super::history_hashes::add(&mut observation, &collector.prober, &collector.reached).await;
+    }
+    Ok(observation)
 }
 
 /// The verifier that tells whether a certificate is good, also where `insecure` accepts any.

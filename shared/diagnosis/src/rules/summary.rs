@@ -2,7 +2,7 @@
 
 use crate::model::{Finding, Severity, Verdict};
 
-use super::family::{addresses, identity};
+use super::family::identity;
 use super::{ClusterView, MemberView, grouped, outage};
 
 /// One sentence for a person at three in the morning.
@@ -10,8 +10,8 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
     }
-    if let Some(restored) = findings.first().filter(|f| f.id == addresses::RESTORED.id) {
-        return restored.title.clone();
+    if let Some(division) = findings.first().filter(|_| view.is_divided()) {
+        return division.title.clone();
     }
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
         return format!("no member could serve this check: {}", cause.title);
@@ -95,13 +95,7 @@ fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
 
 fn quorum_lost(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
-    let alive = voters_where(view, |m| m.is_own);
-    let mut text = format!(
-        "{} of {} voting members responded, and a quorum needs {}; etcd rejects writes",
-        alive.len(),
-        quorum.voters,
-        quorum.quorum
-    );
+    let mut text = format!("{}; etcd rejects writes", view.quorum_shortfall());
     if quorum.unknown_voters > 0 {
         let together = if quorum.unknown_voters >= quorum.quorum {
             " with their own quorum"
@@ -120,7 +114,14 @@ fn unknown(view: &ClusterView<'_>) -> String {
     if view.members.is_empty() {
         return "no etcd member was found".to_owned();
     }
-    if view.members.iter().any(|m| m.seen.answered()) {
+    if view.login_error().is_some() {
+        return "etcd's authentication rejected this check".to_owned();
+    }
+    if view
+        .members
+        .iter()
+        .any(|m| m.seen.answered() || m.seen.cannot_log_in())
+    {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();
     }

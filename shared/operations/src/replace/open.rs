@@ -22,7 +22,7 @@ use super::Replacement;
 use super::state::{ReplacementState, UnfinishedRun};
 use crate::Continuation;
 use crate::promote::Promotion;
-use crate::recover::unreplicated_writes;
+use crate::recover::{other_data, unreplicated_writes};
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
 const HASH_ATTEMPTS: u32 = 3;
@@ -146,8 +146,8 @@ impl Replacement {
             ..
         } = self;
         let identity = state.node.data.identity.filter(|identity| {
-            Some(identity.cluster) == state.observation.cluster_id
-                && state.view().member(identity.member).is_none()
+            Some(identity.cluster) != state.observation.cluster_id
+                || state.view().member(identity.member).is_none()
         });
         let Some(identity) = identity.filter(|_| state.earlier.is_none()) else {
             return;
@@ -156,6 +156,11 @@ impl Replacement {
             target: state.target.clone(),
             process: None,
         };
+        if Some(identity.cluster) != state.observation.cluster_id {
+            let data = other_data(context, &state.observation, &located, Rc::clone(node)).await;
+            state.other_data = Some(data.unwrap_or_default());
+            return;
+        }
         match unreplicated_writes(context, &state.observation, (&located, identity.member), Rc::clone(node)).await {
             Some(count) => state.unreplicated_writes = count,
             None => state.node.notes.push(
@@ -521,6 +526,7 @@ impl ReplacementState {
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca: cluster.ca(),
             unreplicated_writes: 0,
+            other_data: None,
             earlier: None,
             observation,
             target,

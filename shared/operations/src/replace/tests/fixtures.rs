@@ -172,10 +172,12 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: None,
             notes: Vec::new(),
         },
         foreign_lock: None,
         unreplicated_writes: 0,
+        other_data: None,
         ca: None,
         earlier: None,
     }
