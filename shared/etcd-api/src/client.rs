@@ -18,7 +18,7 @@ use super::{Endpoint, EtcdError, wire};
 /// The key that a read probe asks for; it need not exist. etcdctl's `endpoint health` asks the same.
 const PROBE_KEY: &[u8] = b"health";
 
-/// A client of exactly one member: nothing is balanced, forwarded or retried behind one's back.
+/// A client for exactly one member. It never balances, forwards or retries a call.
 #[derive(Clone)]
 pub struct EtcdClient {
     connection: Connection,
@@ -41,12 +41,11 @@ impl EtcdClient {
         })
     }
 
-    /// The endpoint of this client.
     pub fn endpoint(&self) -> &Endpoint {
         &self.connection.endpoint
     }
 
-    /// The same connection with another deadline for each call.
+    /// Returns a client on the same connection with a different call timeout.
     #[must_use]
     pub fn with_timeout(&self, call_timeout: Duration) -> Self {
         Self {
@@ -80,7 +79,7 @@ impl EtcdClient {
         Ok(())
     }
 
-    /// Maintenance.Status of this member.
+    /// Returns the status of this member.
     pub async fn status(&self) -> Result<Status, EtcdError> {
         let s: wire::StatusResponse = self
             .unary("/etcdserverpb.Maintenance/Status", "status", wire::Empty {})
@@ -122,7 +121,6 @@ impl EtcdClient {
         })
     }
 
-    /// KV.Range.
     pub async fn range(
         &self,
         request: wire::RangeRequest,
@@ -131,13 +129,11 @@ impl EtcdClient {
             .await
     }
 
-    /// KV.Txn.
     pub async fn txn(&self, request: wire::TxnRequest) -> Result<wire::TxnResponse, EtcdError> {
         self.unary("/etcdserverpb.KV/Txn", "a transaction", request)
             .await
     }
 
-    /// KV.Put.
     pub async fn put(&self, request: wire::PutRequest) -> Result<ResponseHeader, EtcdError> {
         let answer: wire::HeaderOnly = self
             .unary("/etcdserverpb.KV/Put", "a write", request)
@@ -145,7 +141,7 @@ impl EtcdClient {
         Ok(header(answer.header))
     }
 
-    /// Cluster.MemberList. Servers before 3.5 always answer from their own memory.
+    /// Lists the members. Servers before 3.5 ignore `linearizable` and answer from their local state.
     pub async fn member_list(
         &self,
         linearizable: bool,
@@ -164,7 +160,7 @@ impl EtcdClient {
         ))
     }
 
-    /// Cluster.MemberAdd; returns the new member and the list after it.
+    /// Adds a member, and returns it with the new member list.
     pub async fn member_add(
         &self,
         peer_urls: Vec<String>,
@@ -181,7 +177,7 @@ impl EtcdClient {
         Ok((member(answer.member.unwrap_or_default()), members))
     }
 
-    /// Cluster.MemberRemove; returns the list after it.
+    /// Removes a member, and returns the new member list.
     pub async fn member_remove(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
         let answer: wire::MemberListResponse = self
@@ -194,7 +190,8 @@ impl EtcdClient {
         Ok(answer.members.into_iter().map(member).collect())
     }
 
-    /// Cluster.MemberPromote; ask the leader (with auth on, followers refuse before 3.5.28 and 3.6.6).
+    /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and
+    /// 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
         let answer: wire::MemberListResponse = self
@@ -207,13 +204,13 @@ impl EtcdClient {
         Ok(answer.members.into_iter().map(member).collect())
     }
 
-    /// Maintenance.Alarm, reading.
+    /// Lists the active alarms.
     pub async fn alarms(&self) -> Result<Vec<Alarm>, EtcdError> {
         self.alarm(wire::AlarmRequest::default(), "the alarm list")
             .await
     }
 
-    /// Maintenance.Alarm, disarming one alarm of one member.
+    /// Disarms one alarm of one member.
     pub async fn disarm(&self, alarm: Alarm) -> Result<Vec<Alarm>, EtcdError> {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => 1,
@@ -250,7 +247,7 @@ impl EtcdClient {
             .collect())
     }
 
-    /// Maintenance.HashKV of this member at `revision`.
+    /// Hashes this member's keys at `revision`.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
         let request = wire::HashKvRequest { revision };
         let answer: wire::HashKvResponse = self
@@ -264,7 +261,7 @@ impl EtcdClient {
         })
     }
 
-    /// KV.Compact. Returns when the old revisions have left the database.
+    /// Compacts the history, and returns when the old revisions have been removed from the database.
     pub async fn compact(&self, revision: i64) -> Result<(), EtcdError> {
         let request = wire::CompactionRequest {
             revision,
@@ -274,13 +271,13 @@ impl EtcdClient {
             .await
     }
 
-    /// Maintenance.Defragment of this member.
+    /// Defragments this member's database.
     pub async fn defragment(&self) -> Result<(), EtcdError> {
         self.unary("/etcdserverpb.Maintenance/Defragment", "defragment", ())
             .await
     }
 
-    /// Maintenance.MoveLeader; ask the leader.
+    /// Transfers the leadership. It must be called on the leader.
     pub async fn move_leader(&self, target: MemberId) -> Result<(), EtcdError> {
         let request = wire::MoveLeaderRequest {
             target_id: target.0,
@@ -295,7 +292,7 @@ impl EtcdClient {
         Ok(())
     }
 
-    /// Lease.LeaseGrant: returns the lease id.
+    /// Grants a lease and returns its id.
     pub async fn lease_grant(&self, ttl: Duration) -> Result<i64, EtcdError> {
         let request = wire::LeaseGrantRequest {
             ttl_seconds: ttl.as_secs().try_into().unwrap_or(i64::MAX),
@@ -307,7 +304,7 @@ impl EtcdClient {
         Ok(answer.id)
     }
 
-    /// Lease.LeaseKeepAlive, one round: returns the remaining seconds; 0 or less = the lease is gone.
+    /// Renews a lease once and returns its remaining seconds, which are 0 or less if it has expired.
     pub async fn lease_keep_alive(&self, id: i64) -> Result<i64, EtcdError> {
         let call = "lease keep-alive";
         let request = self.request(futures_util::stream::once(async move {
@@ -334,7 +331,6 @@ impl EtcdClient {
             .unwrap_or_else(|_| Err(self.timed_out(call)))
     }
 
-    /// Lease.LeaseRevoke.
     pub async fn lease_revoke(&self, id: i64) -> Result<(), EtcdError> {
         let request = wire::LeaseIdRequest { id };
         let _: wire::HeaderOnly = self
@@ -343,7 +339,7 @@ impl EtcdClient {
         Ok(())
     }
 
-    /// Maintenance.Snapshot: the stream; each message has the call timeout.
+    /// Starts streaming a snapshot. The call timeout applies to each message.
     pub async fn snapshot(&self) -> Result<SnapshotStream, EtcdError> {
         let call = "snapshot";
         let codec: ProstCodec<wire::Empty, wire::SnapshotResponse> = ProstCodec::default();
@@ -366,13 +362,12 @@ impl EtcdClient {
             .unwrap_or_else(|_| Err(self.timed_out(call)))
     }
 
-    /// The error of a failed `call`, with what the connection itself knows.
+    /// Converts the status of a failed call, preferring the connection's own error.
     fn failed(&self, call: &str, status: &tonic::Status) -> EtcdError {
         let endpoint = self.connection.endpoint.to_string();
         EtcdError::from_status(&endpoint, call, status, self.connection.first_error())
     }
 
-    /// The error of a `call` that took too long.
     fn timed_out(&self, call: &str) -> EtcdError {
         EtcdError::NoAnswer {
             endpoint: self.connection.endpoint.to_string(),
@@ -445,15 +440,15 @@ fn member(m: wire::Member) -> ListedMember {
     }
 }
 
-/// A snapshot on its way. The last 32 bytes of the stream are the sha256 of all bytes before them
-/// (etcd server/etcdserver/api/v3rpc/maintenance.go, Snapshot).
+/// A snapshot that is being downloaded. Its last 32 bytes are the SHA-256 of the rest (etcd
+/// server/etcdserver/api/v3rpc/maintenance.go, Snapshot).
 pub struct SnapshotStream {
     client: EtcdClient,
     stream: tonic::Streaming<wire::SnapshotResponse>,
 }
 
 impl SnapshotStream {
-    /// The next bytes and how many bytes follow them; `None` at the end.
+    /// Returns the next chunk and the number of bytes that remain, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<(Vec<u8>, u64)>, EtcdError> {
         let message = timeout(self.client.call_timeout, self.stream.message())
             .await

@@ -7,140 +7,72 @@ use base::error::{Explain, Kind};
 use diagnosis::model::{ProbeError, ProbeErrorKind};
 use rustls::{AlertDescription, CertificateError};
 
-/// Everything that can go wrong while talking to one etcd member.
+/// A failure to communicate with one etcd member.
 ///
-/// The texts of tonic, hyper, rustls and etcd are translated here and nowhere else.
+/// The messages of tonic, hyper, rustls and etcd are classified only here.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum EtcdError {
-    /// An endpoint's text is no endpoint.
     #[error("\"{text}\" is not an etcd endpoint: {why}")]
-    BadEndpoint {
-        /// What was given.
-        text: String,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// Nothing listens.
+    BadEndpoint { text: String, why: String },
     #[error("{endpoint} refused the connection")]
-    Refused {
-        /// Where.
-        endpoint: String,
-    },
-    /// No answer to the connection attempt.
+    Refused { endpoint: String },
     #[error("{endpoint} did not accept a connection within {}", seconds(*.timeout))]
-    DialTimeout {
-        /// Where.
-        endpoint: String,
-        /// The time allowed.
-        timeout: Duration,
-    },
-    /// Connected, and no TLS handshake came of it.
+    DialTimeout { endpoint: String, timeout: Duration },
+    /// The timeout covers both the connection and the handshake.
     #[error("{endpoint} accepted the connection but did not complete the TLS handshake within {}", seconds(*.timeout))]
-    HandshakeTimeout {
-        /// Where.
-        endpoint: String,
-        /// The time allowed for both.
-        timeout: Duration,
-    },
-    /// Connected, but the call was not answered.
+    HandshakeTimeout { endpoint: String, timeout: Duration },
     #[error("{endpoint} accepted the connection but did not answer {call} within {}", seconds(*.timeout))]
     NoAnswer {
-        /// Where.
         endpoint: String,
-        /// Which call.
         call: String,
-        /// The time allowed.
         timeout: Duration,
     },
-    /// The network says no.
     #[error("{endpoint} is unreachable: {why}")]
-    NoRoute {
-        /// Where.
-        endpoint: String,
-        /// The system's reason.
-        why: String,
-    },
-    /// The name does not resolve.
+    NoRoute { endpoint: String, why: String },
     #[error("the host name of {endpoint} does not resolve: {why}")]
-    Dns {
-        /// Where.
-        endpoint: String,
-        /// The resolver's reason.
-        why: String,
-    },
-    /// The server's certificate does not verify.
+    Dns { endpoint: String, why: String },
     #[error("the certificate of {endpoint} failed verification: {why}")]
     ServerCertificate {
-        /// Where.
         endpoint: String,
-        /// The class.
         kind: ProbeErrorKind,
-        /// Why.
         why: String,
     },
-    /// The server did not take our certificate.
+    /// The server rejected the client certificate with a TLS alert.
     #[error("{endpoint} refused this client: {why}")]
-    ClientCertificate {
-        /// Where.
-        endpoint: String,
-        /// Its TLS alert, in words.
-        why: String,
-    },
-    /// TLS failed otherwise.
+    ClientCertificate { endpoint: String, why: String },
+    /// Any other TLS failure.
     #[error("the TLS connection to {endpoint} failed: {why}")]
-    Tls {
-        /// Where.
-        endpoint: String,
-        /// rustls' words.
-        why: String,
-    },
-    /// http and https mixed up.
+    Tls { endpoint: String, why: String },
+    /// The endpoint has the wrong scheme.
     #[error("{endpoint} uses {}", if *.server_is_plain { "plain HTTP, not TLS" } else { "TLS, not plain HTTP" })]
     Scheme {
-        /// Where.
         endpoint: String,
-        /// What the server speaks.
         server_is_plain: bool,
     },
-    /// Something else answers.
     #[error("{endpoint} is not an etcd v3 server: {why}")]
-    NotEtcd {
-        /// Where.
-        endpoint: String,
-        /// What it said.
-        why: String,
-    },
+    NotEtcd { endpoint: String, why: String },
     /// etcd answered with a gRPC error.
     #[error("{endpoint} answered {call} with \"{message}\"")]
     Server {
-        /// Where.
         endpoint: String,
-        /// Which call.
         call: String,
-        /// The class.
         kind: ProbeErrorKind,
         /// etcd's own text, such as "etcdserver: no leader".
         message: String,
     },
-    /// The connection broke.
     #[error("the connection to {endpoint} was lost during {call}: {why}")]
     Broken {
-        /// Where.
         endpoint: String,
-        /// Which call.
         call: String,
-        /// Why, as far as known.
         why: String,
     },
 }
 
-/// Seconds as a person writes them.
 fn seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 
 impl EtcdError {
-    /// The class of the failure.
     pub fn class(&self) -> ProbeErrorKind {
         match self {
             Self::BadEndpoint { .. } | Self::Broken { .. } => ProbeErrorKind::Other,
@@ -158,7 +90,7 @@ impl EtcdError {
         }
     }
 
-    /// As plain data for an observation.
+    /// Converts the error to the serialisable form that an observation holds.
     pub fn probe(&self) -> ProbeError {
         ProbeError {
             kind: self.class(),
@@ -166,7 +98,7 @@ impl EtcdError {
         }
     }
 
-    /// From a failed TCP connection.
+    /// Classifies a failed TCP connection.
     pub fn from_io(endpoint: &str, error: &std::io::Error) -> Self {
         use std::io::ErrorKind;
         let endpoint = endpoint.to_owned();
@@ -189,7 +121,7 @@ impl EtcdError {
         }
     }
 
-    /// From a failed TLS handshake or a TLS alert that came later.
+    /// Classifies a failed TLS handshake or a later TLS alert.
     pub(crate) fn from_tls(endpoint: &str, error: &rustls::Error) -> Self {
         let endpoint = endpoint.to_owned();
         match error {
@@ -222,14 +154,14 @@ impl EtcdError {
         }
     }
 
-    /// From an I/O error that may hold a TLS error.
+    /// Classifies an I/O error that may wrap a TLS error.
     pub(crate) fn from_stream(endpoint: &str, call: &str, error: &std::io::Error) -> Self {
         match error
             .get_ref()
             .and_then(|inner| inner.downcast_ref::<rustls::Error>())
         {
             Some(tls) => Self::from_tls(endpoint, tls),
-            // A tunnel has opened and tells only then that nothing listens at its other end.
+            // A tunnel reports a refused connection only after it has opened.
             None if error.kind() == std::io::ErrorKind::ConnectionRefused => Self::Refused {
                 endpoint: endpoint.to_owned(),
             },
@@ -241,7 +173,7 @@ impl EtcdError {
         }
     }
 
-    /// From a gRPC status. `fault` is the first error that the connection itself met.
+    /// Classifies a gRPC status. The connection's `first_error` takes precedence.
     pub(crate) fn from_status(
         endpoint: &str,
         call: &str,
@@ -271,8 +203,8 @@ impl EtcdError {
                 message: message.to_owned(),
             };
         }
-        // tonic's own text where an HTTP server answered that knows nothing of gRPC.
-        // A page where a message should be shows as a wrong compression flag: its first letter.
+        // tonic reports these if an HTTP server without gRPC responds. It reads the first byte of a
+        // page as the compression flag.
         let no_grpc = [
             "mapped from HTTP status code",
             "invalid content-type",
@@ -291,7 +223,7 @@ impl EtcdError {
                 kind: ProbeErrorKind::Unsupported,
                 message: message.to_owned(),
             },
-            // hyper's and tonic's own texts: "transport error", "operation was canceled", …
+            // These come from hyper and tonic, such as "transport error" or "operation was canceled".
             tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::Unknown => {
                 Self::Broken {
                     endpoint: endpoint.to_owned(),
@@ -309,7 +241,7 @@ impl EtcdError {
     }
 }
 
-/// etcd's own error texts begin with its package (api/v3rpc/rpctypes/error.go, auth/store.go).
+/// etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go).
 fn is_etcd_message(message: &str) -> bool {
     ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
         .iter()

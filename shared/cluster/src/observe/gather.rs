@@ -33,16 +33,15 @@ use crate::access::{Access, SourceResult};
 /// for HashKV is fixed. A member that answers later is asked for the same revision.
 const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 
-/// What to observe.
 #[derive(Clone, Debug, Default)]
 pub struct ObserveOptions {
-    /// Leave out HashKV (it reads the whole database; `--watch` does without).
+    /// Whether to skip HashKV, which reads the whole database. `--watch` skips it.
     pub without_hash: bool,
     /// Take two samples of the metrics this far apart.
     pub sample: Option<Duration>,
-    /// Where the last run's metrics are.
+    /// The cache of the previous run's metrics.
     pub samples: Option<SampleCache>,
-    /// Ask only the members that are known already, and whom they name: not those that processes tell.
+    /// Whether to probe only the known members and those they list, ignoring the processes' flags.
     pub only_known: bool,
 }
 
@@ -52,14 +51,14 @@ enum TaskResult {
     Hash(Endpoint, Probe<HashKv>),
 }
 
-/// Asks every member at once and puts the answers together. Nothing waits for a dead member:
-/// each call has its own deadline, and what is found on the way is asked as soon as it is known.
+/// Probes all members concurrently and combines the results. Each call has its own timeout, and each
+/// new endpoint is probed as soon as it is found, so a failed member delays no other.
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
     let prober = Prober {
         dialer: access.dialer()?,
         etcdctl: access.etcdctl.clone(),
-        // A forward ends at the pod's loopback, where the peer port does not listen.
+        // A port-forward ends at the pod's loopback address, where the peer port does not listen.
         reaches_peers: !matches!(
             access.report.via,
             Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
@@ -94,7 +93,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let expected = access.expected.clone();
     let mut report = access.report.clone();
     let seeds = access.seeds.clone();
-    // Who names endpoints says which cluster is meant.
+    // The endpoints that the user named select the target cluster.
     let target = match report.via {
         Via::Endpoints => seeds.clone(),
         _ => expected.named.endpoints.clone(),
@@ -195,7 +194,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     Ok(observation)
 }
 
-/// The verifier that tells whether a certificate is good, also where `insecure` accepts any.
+/// Creates a verifier that checks certificates even if `insecure` is set.
 fn strict_verifier(
     tls: &TlsMaterial,
 ) -> Result<Arc<dyn rustls::client::danger::ServerCertVerifier>, ShownError> {
@@ -212,11 +211,11 @@ struct Collector {
     prober: Prober,
     hash: bool,
     tasks: JoinSet<TaskResult>,
-    /// Client and peer endpoints that were begun.
+    /// The client and peer endpoints whose probes have started.
     started: HashSet<String>,
-    /// Members of which it is not known yet whether they answer.
+    /// The number of endpoints whose gRPC calls have not finished.
     pending: usize,
-    /// Those of which it is known.
+    /// The endpoints whose gRPC calls have succeeded or failed.
     reached: Vec<Arc<FirstResponse>>,
     response_sender: mpsc::UnboundedSender<FirstResponse>,
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
@@ -224,13 +223,13 @@ struct Collector {
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
-    /// Whether the processes told the endpoints, so that one that comes late tells more.
+    /// Whether the endpoints come from processes, so that a late process can add more.
     follows_processes: bool,
     peers: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
-    /// The places that showed no process, each with its note.
+    /// The engines and nodes that showed no process, each with the reason.
     without_process: Vec<(String, String)>,
 }
 
@@ -274,7 +273,7 @@ impl Collector {
             };
             tokio::select! {
                 Some(done) = self.tasks.join_next() => {
-                    // None is ever aborted, and a panic ends the program (`error::report_panics`).
+                    // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
                     if let Ok(done) = done {
                         self.record_result(done);
                     }
@@ -316,7 +315,7 @@ impl Collector {
             self.pending += 1;
             let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
-                // Nobody to tell: all is over.
+                // The receiver is only dropped after the observation has ended.
                 let notify = |reached| drop(response_sender.send(reached));
                 TaskResult::EndpointProbes(Box::new(
                     prober.probe_and_notify(endpoint, notify).await,
@@ -325,7 +324,7 @@ impl Collector {
         }
     }
 
-    /// Asks the members of a list, but those of which an endpoint is being asked already.
+    /// Probes the listed members, except those that are already being probed.
     fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(own_endpoints(list)) {
             self.probe_member(member, endpoints);
@@ -353,7 +352,7 @@ impl Collector {
         }
     }
 
-    /// Takes note that a member answers, or does not; tells whether it does.
+    /// Records an endpoint's gRPC result, and returns whether it responded.
     fn record_response(&mut self, reached: FirstResponse) -> bool {
         self.pending = self.pending.saturating_sub(1);
         self.probe_members(&reached.list);
@@ -376,7 +375,8 @@ impl Collector {
         }
     }
 
-    /// Hosts whose member gives no sign, where another's answer shows that there is a way from here.
+    /// Returns the unresponsive hosts, but only if another member's response shows that the network
+    /// works.
     fn silent_hosts(&self) -> BTreeSet<String> {
         if self.probes.iter().all(|probes| probes.header().is_none()) {
             return BTreeSet::new();
@@ -395,7 +395,7 @@ impl Collector {
         silent.map(|probes| probes.endpoint.host.clone()).collect()
     }
 
-    /// Asks once more, and puts the new answers in the place of the old ones.
+    /// Probes the members again and replaces their results.
     async fn recheck(&mut self, reason: RecheckReason) {
         let result = recheck::run(&self.prober, &self.probes, reason).await;
         self.notes.extend(result.note);
@@ -405,7 +405,7 @@ impl Collector {
                 .iter_mut()
                 .find(|a| a.endpoint == answer.endpoint);
             if let Some(old) = old {
-                // Those have their two samples.
+                // Keep the first metrics, which have both samples.
                 let metrics = std::mem::take(&mut old.metrics);
                 *old = EndpointProbes { metrics, ..answer };
             }
@@ -415,8 +415,8 @@ impl Collector {
     fn record_process(&mut self, arrival: SourceResult<ProcessObservation>) {
         match arrival {
             SourceResult::Found(process) => {
-                // The first engine to answer may be that of a member which has made a cluster of its
-                // own, and knows nobody else.
+                // The first engine to respond may have a member that formed its own cluster and lists
+                // no others.
                 if self.follows_processes {
                     for endpoint in endpoints_of(&process.config) {
                         self.probe(endpoint);
@@ -437,7 +437,8 @@ impl Collector {
         }
     }
 
-    /// Fixes a revision that every member of a cluster so far has reached, and asks all for its hash.
+    /// Chooses a revision that all responding members of a cluster have reached, and requests their
+    /// hashes.
     fn fix_hash_revisions(&mut self) {
         let headers = |is_alone: bool| {
             let members = self
@@ -468,8 +469,7 @@ impl Collector {
     }
 }
 
-/// The lowest revision of each cluster: a stranger's says nothing of the others, and may long be
-/// compacted away there.
+/// Returns the lowest revision of each cluster. One cluster's revision may be compacted in another.
 fn common_revisions(headers: impl Iterator<Item = ResponseHeader>) -> BTreeMap<ClusterId, i64> {
     let mut revisions = BTreeMap::new();
     for header in headers.filter(|header| header.revision > 0) {

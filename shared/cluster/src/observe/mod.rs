@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Observation: asks every member everything at once, and puts the answers together.
+//! Probes all members concurrently and combines the results into an `Observation`.
 
 mod assign;
 mod gather;

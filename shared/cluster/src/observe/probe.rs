@@ -23,20 +23,14 @@ use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 /// How long `/readyz` waits for an idle connection before it opens its own.
 const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
 
-/// Everything that one endpoint answered.
+/// The results of all probes of one endpoint.
 #[derive(Clone)]
 pub struct EndpointProbes {
-    /// Where.
     pub endpoint: Endpoint,
-    /// Status.
     pub status: Probe<Status>,
-    /// A linearizable read.
     pub linearizable_read: Probe<ReadProbe>,
-    /// A serializable read.
     pub serializable_read: Probe<ReadProbe>,
-    /// The member list with the header it came under.
     pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
-    /// Alarms.
     pub alarms: Probe<Vec<Alarm>>,
     /// `/health`.
     pub http_health: Probe<HttpHealth>,
@@ -44,16 +38,14 @@ pub struct EndpointProbes {
     pub http_readyz: Probe<HttpHealth>,
     /// `/metrics`.
     pub metrics: Probe<Metrics>,
-    /// TLS of this port.
     pub client_tls: Probe<TlsObservation>,
-    /// Server's clock minus ours, seconds.
+    /// The server's clock minus the local clock.
     pub clock_offset_seconds: Option<f64>,
-    /// The open connection, for another look.
+    /// The open connection, for a recheck.
     pub client: Option<EtcdClient>,
 }
 
 impl EndpointProbes {
-    /// Nothing yet.
     #[cfg(test)]
     pub(super) fn not_probed(endpoint: Endpoint) -> Self {
         Self {
@@ -72,7 +64,7 @@ impl EndpointProbes {
         }
     }
 
-    /// Who answered, by whichever call did.
+    /// Returns the response header of any call that succeeded.
     pub fn header(&self) -> Option<ResponseHeader> {
         header(
             &self.status,
@@ -97,20 +89,18 @@ fn header(
         .or_else(|| list.value().map(|(header, _)| *header))
 }
 
-/// What of an endpoint others wait for; told before its pages are there.
+/// The gRPC results that other probes depend on. They are reported before the HTTP probes finish.
 pub struct FirstResponse {
-    /// Where.
     pub endpoint: Endpoint,
-    /// Who answered; none where nobody did.
+    /// `None` if the endpoint did not respond.
     pub header: Option<ResponseHeader>,
-    /// Whom it knows.
+    /// The endpoint's member list.
     pub list: Vec<ListedMember>,
-    /// The open connection.
     pub client: Option<EtcdClient>,
 }
 
 impl EndpointProbes {
-    /// Gives every gRPC call the one failure that explains them all.
+    /// Sets the result of every gRPC call to the same error.
     fn all_failed(&mut self, error: &ProbeError) {
         fn failed<T>(error: &ProbeError) -> Probe<T> {
             Probe::Failed {
@@ -125,34 +115,31 @@ impl EndpointProbes {
     }
 }
 
-/// Asks single endpoints.
+/// Probes individual endpoints.
 #[derive(Clone)]
 pub struct Prober {
-    /// Opens connections.
     pub dialer: Dialer,
-    /// Where there are none to be had: etcdctl in the members' pods.
+    /// Set if the members are queried with the etcdctl in their pods.
     pub etcdctl: Option<PodEtcdctl>,
     /// Whether the peer ports can be reached, too.
     pub reaches_peers: bool,
-    /// The verifier that judges certificates (the true one, even where any is accepted).
+    /// A strict verifier, which is used for the report even if verification is skipped.
     pub verifier: Arc<dyn ServerCertVerifier>,
-    /// Whether any certificate is accepted, because the user asked for it.
+    /// Whether any server certificate is accepted.
     pub skips_verification: bool,
-    /// Time allowed for one call.
     pub call_timeout: Duration,
-    /// etcd user.
     pub login: Option<SharedLogin>,
-    /// Take a second scrape after this time.
+    /// The interval before a second metrics sample, if one is wanted.
     pub sample: Option<Duration>,
 }
 
 impl Prober {
-    /// Asks everything of one endpoint at once.
+    /// Runs all probes of one endpoint concurrently.
     pub async fn probe(&self, endpoint: Endpoint) -> EndpointProbes {
         self.probe_and_notify(endpoint, |_| ()).await
     }
 
-    /// The same; `tell` hears once, as soon as etcd itself has answered or will not.
+    /// Runs all probes, and calls `notify` as soon as the gRPC calls have succeeded or failed.
     pub(crate) async fn probe_and_notify(
         &self,
         endpoint: Endpoint,
@@ -216,7 +203,7 @@ impl Prober {
             Err(error) => (failed(&error), None),
         };
         let readyz = match readyz {
-            // 404: before 3.4.29 and 3.5.11 there is none.
+            // `/readyz` was added in 3.4.29 and 3.5.11.
             Ok((page, _)) if page.status == 404 => Probe::Skipped {
                 reason: "this version has no /readyz".to_owned(),
             },
@@ -235,7 +222,7 @@ impl Prober {
         }
     }
 
-    /// HashKV of one that has answered, at `revision`.
+    /// Queries the HashKV at `revision` of a member that has responded.
     pub async fn hash(&self, reached: &FirstResponse, revision: i64) -> Probe<HashKv> {
         match (&self.etcdctl, &reached.client) {
             (Some(etcdctl), _) => etcdctl.hash(&reached.endpoint, revision).await,
@@ -244,7 +231,7 @@ impl Prober {
         }
     }
 
-    /// With patience for a member that is a moment behind.
+    /// Retries briefly if the member has not reached the revision yet.
     async fn hash_with_retries(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
         let began = Instant::now();
         for _ in 0..5 {
@@ -267,7 +254,7 @@ impl Prober {
         }
     }
 
-    /// The certificate chain that a port shows.
+    /// Reads the certificate chain that a port presents.
     pub async fn tls(&self, endpoint: &Endpoint) -> Probe<TlsObservation> {
         if !endpoint.tls {
             return plain();
@@ -279,8 +266,8 @@ impl Prober {
         tls_facts(probe.facts, began)
     }
 
-    /// TLS, /metrics and /health over one connection: a handshake costs both sides more than all
-    /// that is asked over it. If all went well, the connection is then sent to `offer`.
+    /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the
+    /// requests. If they succeed, the connection is sent to `offer` for reuse.
     async fn pages(&self, endpoint: &Endpoint, offer: oneshot::Sender<HttpConnection>) -> Pages {
         let began = Instant::now();
         let (client_tls, stream) = if endpoint.tls {
@@ -303,12 +290,12 @@ impl Prober {
             Ok(connection) => self.scrape(connection, endpoint).await,
             Err(error) => Err(error.clone()),
         };
-        // /health waits for a quorum and may take all of its time: it comes last, and over a
-        // connection of its own where the first one broke.
+        // `/health` comes last, because it waits for a quorum and may use its whole timeout. It gets a
+        // new connection if the first one broke.
         let health = match (&mut connection, &first) {
             (Err(error), _) => Err(error.clone()),
             (Ok(connection), Ok(_)) => self.get(connection, "/health").await,
-            // Its time is up.
+            // The timeout has already been spent.
             (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
             (_, Err(_)) => self.page(endpoint, "/health").await,
         };
@@ -358,7 +345,7 @@ impl Prober {
         Ok((page, began.elapsed()))
     }
 
-    /// With a second sample, where one is wanted.
+    /// Completes the metrics with a second sample, if one is wanted.
     async fn metrics(
         &self,
         first: Result<MetricSample, EtcdError>,
@@ -445,7 +432,7 @@ impl Prober {
             timed(client.read(true)),
             timed(client.member_list(false)),
         );
-        // A confirmed read proves a leader: this status is from before its election.
+        // A successful read proves that there is a leader, so this status predates its election.
         if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
             status = timed(client.status()).await;
         }
@@ -459,7 +446,7 @@ impl Prober {
         }
     }
 
-    /// A linearizable read, with patience for an election and for a slow cluster.
+    /// Performs a linearizable read, with retries for an election or a slow cluster.
     pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
         let read = |left| {
             let client = client.with_timeout(left);
@@ -471,8 +458,8 @@ impl Prober {
         }
     }
 
-    /// Where gRPC got nowhere, finds out what it is that answers: an etcd v2, something else,
-    /// or TLS behind an http:// endpoint.
+    /// After gRPC has failed, checks whether the server is etcd v2, is not etcd, or uses TLS behind an
+    /// http:// endpoint.
     async fn identify_server(&self, probes: &mut EndpointProbes) {
         let Some(error) = probes.status.error() else {
             return;
@@ -522,7 +509,7 @@ fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<ListedMember
     list.value().map_or_else(Vec::new, |(_, list)| list.clone())
 }
 
-/// By the status where it names them, else by a call of their own.
+/// Takes the alarms from the status if it lists them, and otherwise requests them.
 async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>> {
     match status {
         Probe::Answered { value, took_ms } => match alarms_of(value) {
@@ -536,7 +523,7 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
         Probe::Failed { error } if error.kind == ProbeErrorKind::Auth => {
             timed(client.alarms()).await
         }
-        // A member that does not tell its status in time gives no second call's time either.
+        // Do not spend a second timeout on a member whose status failed.
         Probe::Failed { error } => Probe::Failed {
             error: error.clone(),
         },
@@ -544,7 +531,7 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
     }
 }
 
-/// What a `/version` page says of a server that does not speak etcd's v3 API.
+/// Returns an error if the `/version` response is not from an etcd v3 server.
 fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
     let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
     let why = match json["etcdserver"].as_str() {
@@ -563,7 +550,7 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
     })
 }
 
-/// What etcdctl cannot tell is not asked.
+/// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
 fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
     fn skipped<T>() -> Probe<T> {
         Probe::Skipped {
@@ -595,7 +582,7 @@ pub(super) struct HttpAnswers {
     pub clock_offset_seconds: Option<f64>,
 }
 
-/// What one connection for pages told.
+/// The results from one HTTP connection.
 struct Pages {
     client_tls: Probe<TlsObservation>,
     metrics: Probe<Metrics>,

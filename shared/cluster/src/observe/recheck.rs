@@ -11,30 +11,28 @@ use super::probe::timed;
 use super::reference_list::ReferenceList;
 use super::{EndpointProbes, Prober};
 
-/// The note of an election that was under way: of no account for who answers.
+/// The note for an election that finished during the check, and so does not affect the result.
 const ELECTED_MEANWHILE: &str =
     "the members had no leader at first, but elected one during the check";
 
-/// Why to ask once more before anything is concluded.
+/// Why the members must be probed again before any conclusion is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecheckReason {
-    /// A majority of the voters answers, and nobody confirms a read: an election may be under way, or
-    /// the cluster is slow.
+    /// A majority of the voters responds, but no linearizable read succeeds. An election may be under
+    /// way, or the cluster is slow.
     NoLeader,
-    /// The members name different leaders, terms or lists: some may have been asked before a change
-    /// and some after it.
+    /// The members report different leaders, terms or lists, possibly because of a change during the
+    /// check.
     Contradiction,
 }
 
-/// What came of asking once more.
 pub struct Recheck {
-    /// The answers that replace the first ones; none where nothing has changed.
+    /// The results that replace the first ones.
     pub answers: Vec<EndpointProbes>,
-    /// What the report says of it.
     pub note: Option<String>,
 }
 
-/// What of the first answers may have been true for a moment only.
+/// Returns a reason to recheck if the first results may show only a transient state.
 pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<RecheckReason> {
     let voters: Vec<_> = list.members.iter().filter(|m| !m.is_learner).collect();
     let own: Vec<&EndpointProbes> = probes
@@ -53,7 +51,7 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
             )
         })
     };
-    // One may have been asked by two addresses.
+    // A member may have been probed at two addresses.
     let headers = own.iter().filter_map(|a| a.header());
     let answering: BTreeSet<_> = headers.map(|header| header.member_id).collect();
     let is_majority = answering.len() > voters.len() / 2;
@@ -63,7 +61,7 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
     contradict(&own).then_some(RecheckReason::Contradiction)
 }
 
-/// Whether the rules would say that leaders, terms or lists differ.
+/// Whether the diagnosis would report different leaders, terms or lists.
 fn contradict(own: &[&EndpointProbes]) -> bool {
     let statuses = own.iter().filter_map(|a| Some((a, a.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
@@ -76,8 +74,8 @@ fn contradict(own: &[&EndpointProbes]) -> bool {
     leaders > 1 || terms.len() > 1 || lists.len() > 1
 }
 
-/// Asks those that answered for everything again. Where none confirmed a read this waits, for one more
-/// call's time at most, until one of them does; else it asks only whom they follow by now.
+/// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
+/// linearizable read, and refreshes only their status if none succeeds.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
     let answering: Vec<&EndpointProbes> = probes.iter().filter(|a| a.header().is_some()).collect();
     let waited = prober.call_timeout;
@@ -104,8 +102,8 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
     }
 }
 
-/// The same answers with a status of now. A slow cluster still follows one leader in the term of before,
-/// which the headers of its first answers have; one without a quorum has lost it meanwhile.
+/// Refreshes the status in each result. A slow cluster still has its leader and the term of the first
+/// responses, whereas one without a quorum has lost its leader by now.
 async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
     let again: FuturesUnordered<_> = answering
         .iter()
@@ -120,8 +118,8 @@ async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
     again.collect().await
 }
 
-/// Whether one of them confirms a read. Where etcdctl in the pods is asked there is no connection to
-/// wait on: then simply all is asked again.
+/// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
+/// returns true and all probes are repeated.
 async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
     let clients: Vec<_> = answering.iter().filter_map(|a| a.client.as_ref()).collect();
     if clients.is_empty() {
@@ -195,7 +193,7 @@ mod tests {
     fn a_minority_is_not_rechecked() {
         let twice = [answer(1, no_leader()), answer(1, no_leader())];
         assert_eq!(reason_for(&list(), &twice), None);
-        // Another cluster's member makes no majority.
+        // A member of another cluster does not count towards the majority.
         let stranger = answer(9, no_leader());
         assert_eq!(
             reason_for(&list(), &[answer(1, no_leader()), stranger]),
@@ -210,7 +208,7 @@ mod tests {
         assert_eq!(reason_for(&list(), &mixed), None);
     }
 
-    /// An answer of a member with a quorum, its status and its list.
+    /// Returns the results of a member that has a quorum.
     fn telling(member: u64, leader: u64, term: u64, listed: u64) -> EndpointProbes {
         let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
         let mut probes = answer(member, read);
@@ -238,7 +236,7 @@ mod tests {
             (telling(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
             (telling(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
             (telling(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
-            // It has no leader: that is another finding.
+            // A member without a leader is a different finding.
             (telling(2, 0, 7, 1), None),
         ] {
             assert_eq!(reason_for(&list(), &[first.clone(), second]), want);
