@@ -109,13 +109,12 @@ fn a_member_that_cannot_start_is_salvaged_and_a_loss_needs_consent() {
     assert!(again.code == Some(2) && again.stderr.contains("already exists"));
 
     let file = killed.path("without-etcd.db");
-    let ran = salvage(None, &[data], &file, &["-ojson"]);
+    let ran = salvage(None, &[data], &file, &["-ojson", "--accept-data-loss"]);
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
     let revision = acknowledged.revision() - UNCOMMITTED;
     assert_eq!(number(&ran.json()["revision"]), revision);
     assert_eq!(number(&ran.json()["writes_left_out"]), UNCOMMITTED);
-    let warning = format!("{UNCOMMITTED} writes could not");
-    assert!(ran.stderr.contains(&warning), "{}", ran.stderr);
+    assert!(ran.stderr.contains("--etcd-binary"), "{}", ran.stderr);
     assert!(served(&start_restored(RELEASE, &file)) == acknowledged.state_at(revision));
 
     let data = killed.copy("bad-checksum");

@@ -3,7 +3,7 @@
 //! A client that writes as the Kubernetes API server does, and remembers what was acknowledged.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use fastrand::Rng;
 use serde_json::{Value, json};
@@ -12,11 +12,11 @@ use crate::etcd::{Etcd, number};
 use crate::http::b64;
 
 /// The values are in base64, as etcd's gateway takes and returns them.
-pub type State = BTreeMap<String, Rc<str>>;
+pub type State = BTreeMap<String, Arc<str>>;
 
 /// Every acknowledged change, with its revision.
 #[derive(Clone, Default)]
-pub struct Acknowledged(Vec<(i64, String, Option<Rc<str>>)>);
+pub struct Acknowledged(Vec<(i64, String, Option<Arc<str>>)>);
 
 impl Acknowledged {
     pub fn revision(&self) -> i64 {
@@ -27,7 +27,7 @@ impl Acknowledged {
         let mut state = State::new();
         for (_, key, value) in self.0.iter().take_while(|change| change.0 <= revision) {
             match value {
-                Some(value) => state.insert(key.clone(), Rc::clone(value)),
+                Some(value) => state.insert(key.clone(), Arc::clone(value)),
                 None => state.remove(key),
             };
         }
@@ -40,6 +40,7 @@ impl Acknowledged {
     }
 }
 
+#[derive(Clone)]
 pub struct Client {
     random: Rng,
     pub acknowledged: Acknowledged,
@@ -65,7 +66,7 @@ impl Client {
     }
 
     /// Most objects fit into a page, and some need several.
-    fn value(&mut self) -> Rc<str> {
+    fn value(&mut self) -> Arc<str> {
         self.serial += 1;
         let bytes = match self.random.u8(..20) {
             0 => self.random.usize(6000..20_000),
@@ -84,7 +85,7 @@ impl Client {
         &mut self,
         etcd: &Etcd,
         (key, expected): (&str, i64),
-        value: Option<Rc<str>>,
+        value: Option<Arc<str>>,
         lease: u64,
     ) -> Option<i64> {
         let operation = match &value {
@@ -108,6 +109,24 @@ impl Client {
         let key = format!("/registry/{resource}/default/object-{}", self.serial);
         let revision = self.write(etcd, (&key, 0), Some(value), 0).unwrap();
         self.objects.push((key, revision, 0));
+    }
+
+    /// Creates a key that no later step changes.
+    pub fn create_fixed(&mut self, etcd: &Etcd, key: &str, value: &[u8]) {
+        let value = b64(value).as_str().unwrap().into();
+        self.write(etcd, (key, 0), Some(value), 0).unwrap();
+    }
+
+    /// Creates an object with etcdctl, which can log in.
+    pub fn create_as(&mut self, etcd: &Etcd, login: &str) {
+        self.serial += 1;
+        let key = format!("/registry/secrets/default/object-{}", self.serial);
+        let value = format!("{} ", self.serial).repeat(300);
+        let answer = etcd.etcdctl(&["--user", login, "put", &key, &value, "-wjson"]);
+        let revision = revision_of(&answer.parse().unwrap());
+        self.acknowledged
+            .0
+            .push((revision, key, b64(value).as_str().map(Arc::from)));
     }
 
     /// Deletes the newest object.

@@ -31,7 +31,7 @@ fn page(image: &[u8], number: usize) -> &[u8] {
 }
 
 /// The bytes up to the high-water mark. bbolt extends the file ahead of its use.
-fn used_bytes(image: &[u8]) -> usize {
+pub fn used_bytes(image: &[u8]) -> usize {
     let mark = |meta| u64::from_le_bytes(page(image, meta)[56..64].try_into().unwrap());
     mark(0).max(mark(1)) as usize * PAGE_BYTES
 }
@@ -82,7 +82,7 @@ impl Damage {
     }
 }
 
-fn lose_pages(bytes: &mut [u8], member: &MemberCut, transactions: usize, random: &mut Rng) {
+pub fn lose_pages(bytes: &mut [u8], member: &MemberCut, transactions: usize, random: &mut Rng) {
     let images = &member.images[member.images.len().saturating_sub(transactions + 1)..];
     let percent = random.u8(10..=50);
     for (number, content) in bytes.chunks_mut(PAGE_BYTES).enumerate().skip(2) {

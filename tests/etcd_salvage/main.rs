@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
 #![allow(clippy::print_stdout, reason = "a longer run reports its figures")]
 
+mod bolt;
 mod bump;
 mod cases;
 mod client;
@@ -14,8 +15,12 @@ mod damage;
 #[allow(dead_code, reason = "the reader's tests use more of it")]
 #[path = "../db_real/etcd.rs"]
 mod etcd;
+mod evidence;
 #[path = "../db_real/http.rs"]
 mod http;
+mod operated;
+mod process;
+mod property;
 mod recording;
 mod score;
 mod seeded;

@@ -46,23 +46,66 @@ pub struct Recording {
 
 pub struct Cluster {
     release: &'static str,
+    urls: Vec<String>,
+    snapshot_count: u32,
     pub members: Vec<Etcd>,
     pub directories: Vec<PathBuf>,
 }
 
 impl Cluster {
     pub fn start(release: &'static str, size: usize, parent: &Path) -> Self {
-        let urls: Vec<_> = (0..size)
-            .map(|_| format!("http://127.0.0.1:{}", free_port()))
-            .collect();
+        Self::with_snapshot_count(release, size, parent, 500)
+    }
+
+    pub fn with_snapshot_count(
+        release: &'static str,
+        size: usize,
+        parent: &Path,
+        snapshot_count: u32,
+    ) -> Self {
+        let mut cluster = Self {
+            release,
+            urls: (0..size)
+                .map(|_| format!("http://127.0.0.1:{}", free_port()))
+                .collect(),
+            snapshot_count,
+            members: Vec::new(),
+            directories: (0..size).map(|n| parent.join(format!("m{n}"))).collect(),
+        };
+        cluster.restart();
+        cluster
+    }
+
+    /// Restores a single member with its old name and address, so that it keeps its ids.
+    pub fn restore(&mut self, snapshot: &Path) {
+        self.members.clear();
+        let (url, data) = (&self.urls[0], &self.directories[0]);
+        let flags = [
+            "--name=m0",
+            &format!("--initial-cluster=m0={url}"),
+            &format!("--initial-advertise-peer-urls={url}"),
+        ];
+        fs::rename(data, data.with_extension("replaced")).unwrap();
+        fs::rename(
+            crate::command::restore(self.release, snapshot, &flags),
+            data,
+        )
+        .unwrap();
+        self.restart();
+    }
+
+    /// Kills the running members, and starts all of them.
+    pub fn restart(&mut self) {
+        self.members.clear();
+        let (release, urls, directories, size) =
+            (self.release, &self.urls, &self.directories, self.urls.len());
         let peers = urls
             .iter()
             .enumerate()
             .map(|(n, url)| format!("m{n}={url}"));
         let peers = peers.collect::<Vec<_>>().join(",");
-        let directories: Vec<_> = (0..size).map(|n| parent.join(format!("m{n}"))).collect();
         let start = |n: usize| {
-            let flags: [&str; 9] = [
+            let flags: [&str; 10] = [
                 &format!("--name=m{n}"),
                 &format!("--listen-peer-urls={}", urls[n]),
                 &format!("--initial-advertise-peer-urls={}", urls[n]),
@@ -70,7 +113,8 @@ impl Cluster {
                 // etcd commits by count instead of by time, so the files do not change between requests.
                 &format!("--backend-batch-limit={BATCH_LIMIT}"),
                 "--backend-batch-interval=1h",
-                "--snapshot-count=500",
+                &format!("--snapshot-count={}", self.snapshot_count),
+                "--bcrypt-cost=4",
                 "--unsafe-no-fsync",
                 // A busy machine must not cause elections.
                 if size > 1 {
@@ -85,11 +129,7 @@ impl Cluster {
             let threads: Vec<_> = (0..size).map(|n| scope.spawn(move || start(n))).collect();
             threads.into_iter().map(|t| t.join().unwrap()).collect()
         });
-        Self {
-            release,
-            members,
-            directories,
-        }
+        self.members = members;
     }
 
     /// Fills the first segment of each log with large requests that etcd logs and then rejects.
@@ -112,7 +152,11 @@ impl Cluster {
         }
     }
 
-    fn wait_until_applied(&self) {
+    pub fn wait_until_applied(&self) {
+        // A single member applies a request before it answers.
+        if self.members.len() == 1 {
+            return;
+        }
         let index = |etcd: &Etcd, name: &str| etcd.status()[name].take();
         let last = index(&self.members[0], "raftIndex");
         for member in &self.members[1..] {
@@ -126,6 +170,16 @@ impl Cluster {
 
     /// Makes requests until each member has committed enough transactions, and copies the files.
     pub fn cut(&self, client: &mut Client, name: &str, compacts: bool) -> Cut {
+        self.cut_with(client, name, compacts, Client::step)
+    }
+
+    pub fn cut_with(
+        &self,
+        client: &mut Client,
+        name: &str,
+        compacts: bool,
+        step: fn(&mut Client, &Etcd),
+    ) -> Cut {
         self.wait_until_applied();
         let begin = |data: &PathBuf| MemberCut {
             directory: data.with_extension(name),
@@ -139,7 +193,7 @@ impl Cluster {
             let compacts = !has_compacted && members[0].images.len() >= TRANSACTIONS / 2;
             match compacts {
                 true => client.compact(&self.members[0]),
-                false => client.step(&self.members[0]),
+                false => step(client, &self.members[0]),
             }
             self.wait_until_applied();
             has_compacted |= compacts;
@@ -160,7 +214,9 @@ impl Cluster {
         }
         for (member, data) in members.iter().zip(&self.directories) {
             copy_member(data, &member.directory, false);
-            fs::remove_file(&segments(&member.directory)[0]).unwrap();
+            if let [first, _, ..] = &segments(&member.directory)[..] {
+                fs::remove_file(first).unwrap();
+            }
         }
         let acknowledged = client.acknowledged.clone();
         Cut {

@@ -32,21 +32,23 @@ pub struct Score {
     garbled: u64,
     /// The wrong keys whose last write was lost with the end of the log.
     unlogged: u64,
+    /// The wrong keys whose right value is in the file of unconfirmed records.
+    withheld: u64,
     /// The other wrong keys whose right value some damaged file still contains.
     pub avoidable: u64,
 }
 
 impl Score {
-    pub const HEADINGS: &str = "| Complete | Exact | Refused | Keys right | Missing | Outdated | Resurrected | Garbled | Unlogged | Destroyed | Avoidable |";
+    pub const HEADINGS: &str = "| Complete | Exact | Refused | Keys right | Missing | Outdated | Resurrected | Garbled | Unlogged | Withheld | Destroyed | Avoidable |";
 
-    /// `revision` and `review` are what the salvage of `inputs` reported.
+    /// `revision` and the two lists are what the salvage of `inputs` reported.
     pub fn add(
         &mut self,
         served: &State,
         acknowledged: &Acknowledged,
         revision: i64,
         inputs: &[PathBuf],
-        review: &str,
+        [review, unconfirmed]: [String; 2],
     ) {
         let expected = acknowledged.state_at(i64::MAX);
         let reached = acknowledged.state_at(revision);
@@ -66,6 +68,7 @@ impl Score {
                 Some(_) => self.garbled += 1,
             }
             match reached.get(key) == Some(value) {
+                true if unconfirmed.contains(&**value) => self.withheld += 1,
                 true => earlier.push(&**value),
                 false => later.push(&**value),
             }
@@ -124,7 +127,7 @@ impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "| {} | {} | {} | {:.2}% | {} | {} | {} | {} | {} | {} | {} |",
+            "| {} | {} | {} | {:.2}% | {} | {} | {} | {} | {} | {} | {} | {} |",
             self.complete,
             self.exact,
             self.refused,
@@ -134,7 +137,8 @@ impl fmt::Display for Score {
             self.resurrected,
             self.garbled,
             self.unlogged,
-            self.wrong() - self.unlogged - self.avoidable,
+            self.withheld,
+            self.wrong() - self.withheld - self.unlogged - self.avoidable,
             self.avoidable
         )
     }

@@ -2,7 +2,7 @@
 
 //! Seeded damage of each kind, compared with the acknowledged writes.
 //!
-//! `ETCD_SALVAGE_SEEDS` sets the runs of each kind. The output is the table in the guide.
+//! `ETCD_SALVAGE_SEEDS` sets the runs of each kind. The output is the table in `docs/reference/salvage.md`.
 
 use fastrand::Rng;
 
@@ -97,9 +97,12 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
         number(&report["revision"]),
         number(&report["missing_revisions"]),
     );
-    let review = report["review_file"].as_str();
-    let review = review.map_or_else(String::new, |path| std::fs::read_to_string(path).unwrap());
-    score.add(&served, acknowledged, revision, &inputs, &review);
+    let lists = ["review_file", "unconfirmed_file"].map(|field| {
+        report[field]
+            .as_str()
+            .map_or_else(String::new, |path| std::fs::read_to_string(path).unwrap())
+    });
+    score.add(&served, acknowledged, revision, &inputs, lists);
     let later = (acknowledged.revision() - revision).max(0);
     assert!(missing <= later, "{what}: {report}");
     if report["case"] == "complete" {

@@ -3,12 +3,13 @@
 //! Ties revisions to log entries. An entry carries no revision, but a value that only one entry
 //! puts and only one record holds identifies both.
 
-use std::collections::{HashMap, HashSet};
+use std::cmp::Reverse;
+use std::ops::Range;
 
-use crate::keys::{Content, KeyId};
-use crate::log::Log;
+use crate::keys::{Content, KeyId, Keys, LeaseId};
+use crate::log::Entry;
 use crate::pages::Record;
-use crate::request::Action;
+use crate::request::{Action, Request};
 
 /// The entry that wrote a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,77 +19,171 @@ pub(crate) struct Anchor {
     pub entry: usize,
 }
 
-/// The puts in a log.
-#[derive(Default)]
-pub(crate) struct Puts {
-    /// The position of the entry, unless several put the same.
-    entries: HashMap<(KeyId, Content), Option<usize>>,
-    /// The keys of the puts that do not state what they store.
-    unstated: HashSet<KeyId>,
+/// What an entry can do to a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    Put(KeyId, Content),
+    /// A put that keeps the value or the lease, and so does not state what it stores.
+    Unstated(KeyId),
+    Delete(KeyId),
+    DeleteRange,
+    Revoke(LeaseId),
 }
 
-impl Puts {
-    pub fn of(log: &Log) -> Self {
-        let mut puts = Self::default();
-        for (position, entry) in log.entries.iter().enumerate() {
-            for write in entry.request.writes() {
-                match write.action {
-                    Action::Put(Some(content)) => {
-                        let entry = puts.entries.entry((write.key, content));
-                        entry.and_modify(|e| *e = None).or_insert(Some(position));
-                    }
-                    Action::Put(None) => drop(puts.unstated.insert(write.key)),
-                    Action::Delete | Action::DeleteUntil(_) => {}
-                }
-            }
-        }
-        puts
-    }
-
-    pub fn contains(&self, record: &Record) -> bool {
-        !record.revision.is_tombstone && self.entries.contains_key(&(record.key, record.content))
-    }
-
-    /// Whether no entry can have written this record.
-    pub fn excludes(&self, record: &Record) -> bool {
-        !record.revision.is_tombstone
-            && !self.contains(record)
-            && !self.unstated.contains(&record.key)
-    }
-
-    /// The anchors among `records`, which are sorted and hold each revision once.
-    pub fn anchors<'a>(&self, records: impl Iterator<Item = &'a Record>) -> Vec<Anchor> {
-        let mut revisions: HashMap<(KeyId, Content), Option<Anchor>> = HashMap::new();
-        for record in records.filter(|record| !record.revision.is_tombstone) {
-            let put = (record.key, record.content);
-            if let Some(&Some(entry)) = self.entries.get(&put) {
-                let revision = record.revision.main;
-                let anchor = Some(Anchor { revision, entry });
-                let known = revisions.entry(put);
-                known.and_modify(|known| *known = None).or_insert(anchor);
-            }
-        }
-        let mut anchors: Vec<_> = revisions.into_values().flatten().collect();
-        anchors.sort_by_key(|anchor| (anchor.revision, anchor.entry));
-        anchors.dedup();
-        without_outliers(&anchors)
-    }
+/// The entries of a log, placed among the revisions.
+pub(crate) struct Timeline<'a> {
+    pub entries: &'a [Entry],
+    pub anchors: Vec<Anchor>,
+    /// Sorted, each with the position of its entry.
+    effects: Vec<(Effect, usize)>,
+    keys: &'a Keys,
 }
 
-/// A client can put a value again whose first record or entry is gone. Such a pair does not fit its
-/// neighbors.
-fn without_outliers(anchors: &[Anchor]) -> Vec<Anchor> {
-    let mut kept: Vec<Anchor> = Vec::new();
-    for (position, anchor) in anchors.iter().enumerate().rev() {
-        let fits = match (kept.last(), position.checked_sub(1)) {
-            (Some(next), _) => precedes(*anchor, *next),
-            (None, Some(previous)) => precedes(anchors[previous], *anchor),
-            (None, None) => anchors.len() == 1,
+impl<'a> Timeline<'a> {
+    /// The `linked` records place the entries. The `unlinked` ones add anchors only where they fit.
+    pub fn new<'r>(
+        entries: &'a [Entry],
+        keys: &'a Keys,
+        linked: impl Iterator<Item = &'r Record>,
+        unlinked: impl Iterator<Item = &'r Record>,
+    ) -> Self {
+        let mut effects = Vec::new();
+        for (position, entry) in entries.iter().enumerate() {
+            if let Request::Revoke(lease) = entry.request {
+                effects.push((Effect::Revoke(lease), position));
+            }
+            let writes = entry
+                .request
+                .writes()
+                .iter()
+                .map(|write| match write.action {
+                    Action::Put(Some(content)) => Effect::Put(write.key, content),
+                    Action::Put(None) => Effect::Unstated(write.key),
+                    Action::Delete => Effect::Delete(write.key),
+                    Action::DeleteUntil(_) => Effect::DeleteRange,
+                });
+            effects.extend(writes.map(|effect| (effect, position)));
+        }
+        effects.sort_unstable();
+        let mut timeline = Self {
+            entries,
+            anchors: Vec::new(),
+            effects,
+            keys,
         };
-        kept.extend(fits.then_some(*anchor));
+        let mut anchors = longest_chain(timeline.pairs(linked));
+        let mut others = timeline.pairs(unlinked);
+        others.retain(|other| {
+            let (before, after) =
+                anchors.split_at(anchors.partition_point(|a| a.revision < other.revision));
+            before.last().is_none_or(|last| precedes(*last, *other))
+                && after.first().is_none_or(|next| precedes(*other, *next))
+        });
+        anchors.extend(others);
+        timeline.anchors = longest_chain(anchors);
+        timeline
     }
-    kept.reverse();
-    kept
+
+    /// Pairs each record with the only entry that puts its value, unless another revision has it too.
+    fn pairs<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Vec<Anchor> {
+        let pairs = records
+            .filter(|record| !record.revision.is_tombstone)
+            .filter_map(|record| {
+                let mut entries = self.with(Effect::Put(record.key, record.content), 0..usize::MAX);
+                let entry = entries.next().filter(|_| entries.next().is_none())?;
+                Some((entry, record.revision.main))
+            });
+        let mut pairs: Vec<_> = pairs.collect();
+        pairs.sort_unstable();
+        pairs.dedup();
+        let unique = pairs
+            .chunk_by(|a, b| a.0 == b.0)
+            .filter(|same| same.len() == 1);
+        unique
+            .flatten()
+            .map(|&(entry, revision)| Anchor { revision, entry })
+            .collect()
+    }
+
+    /// The positions in `window` of the entries with this effect.
+    fn with(&self, effect: Effect, window: Range<usize>) -> impl Iterator<Item = usize> {
+        let first = self
+            .effects
+            .partition_point(|known| *known < (effect, window.start));
+        let rest = self.effects[first..].iter();
+        rest.take_while(move |known| **known < (effect, window.end))
+            .map(|known| known.1)
+    }
+
+    /// The positions of the entries that can have written `revision`.
+    fn window(&self, revision: i64) -> Range<usize> {
+        let (before, after) = self
+            .anchors
+            .split_at(self.anchors.partition_point(|a| a.revision <= revision));
+        let at = |anchor: &Anchor, extra: i64| {
+            (anchor.entry as i64 + revision - anchor.revision + extra).max(0) as usize
+        };
+        match (before.last(), after.first()) {
+            (None, None) => 0..0,
+            (Some(own), _) if own.revision == revision => at(own, 0)..at(own, 1),
+            (last, next) => {
+                last.map_or(0, |last| at(last, 0))..next.map_or(usize::MAX, |next| at(next, 1))
+            }
+        }
+    }
+
+    /// Whether an entry at the right place asks for this record. `lease` is that of the key before it.
+    pub fn confirms(&self, record: &Record, lease: LeaseId) -> bool {
+        let window = self.window(record.revision.main);
+        let has = |effect| !window.is_empty() && self.with(effect, window.clone()).next().is_some();
+        if !record.revision.is_tombstone {
+            return has(Effect::Put(record.key, record.content));
+        }
+        let name = self.keys.name(record.key);
+        let ranges = self.with(Effect::DeleteRange, window.clone());
+        has(Effect::Delete(record.key))
+            || (lease != LeaseId::NONE && has(Effect::Revoke(lease)))
+            || ranges.flat_map(|entry| self.entries[entry].request.writes()).any(|write| {
+                matches!(&write.action, Action::DeleteUntil(end) if name >= self.keys.name(write.key) && (**end == [0] || name < &**end))
+            })
+    }
+
+    /// Whether any entry can have stored this value for this key.
+    pub fn may_put(&self, record: &Record) -> bool {
+        let effects = [
+            Effect::Put(record.key, record.content),
+            Effect::Unstated(record.key),
+        ];
+        effects
+            .into_iter()
+            .any(|effect| self.with(effect, 0..usize::MAX).next().is_some())
+    }
+
+    /// Whether the log holds the entry that wrote `revision`.
+    pub fn covers(&self, revision: i64) -> bool {
+        let ends = self.anchors.first().zip(self.anchors.last());
+        ends.is_some_and(|(first, last)| (first.revision..=last.revision).contains(&revision))
+    }
+}
+
+/// The most anchors that fit each other. A client can put a value again whose first record or entry
+/// is gone, and such a pair does not fit its neighbors.
+fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
+    anchors.sort_unstable_by_key(|anchor| (anchor.revision, Reverse(anchor.entry)));
+    // This is the longest increasing subsequence. `ends` has the best last anchor for each length.
+    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::new());
+    for (position, anchor) in anchors.iter().enumerate() {
+        let length = ends.partition_point(|end| precedes(anchors[*end], *anchor));
+        previous.push(ends[..length].last().copied());
+        match ends.get_mut(length) {
+            Some(end) => *end = position,
+            None => ends.push(position),
+        }
+    }
+    let chain = std::iter::successors(ends.last().copied(), |at| previous[*at]);
+    let mut chain: Vec<_> = chain.map(|at| anchors[at]).collect();
+    chain.reverse();
+    chain
 }
 
 /// An entry creates at most one revision.
@@ -121,7 +216,7 @@ mod tests {
     #[test]
     fn a_value_that_was_put_again_is_no_anchor() {
         let found = anchors(&[(7, 1), (500, 4), (502, 8), (503, 9), (510, 2)]);
-        assert_eq!(without_outliers(&found), found[1..4]);
+        assert_eq!(longest_chain(found.clone()), found[1..4]);
     }
 
     #[test]

@@ -12,10 +12,12 @@ use prost::Message;
 use crate::bolt::{Bolt, Pairs};
 use crate::keys::LeaseId;
 use crate::pages::MAX_REVISION;
+use crate::version::MinorVersion;
 
 pub(crate) const AUTH_BUCKETS: [&str; 3] = ["auth", "authRoles", "authUsers"];
 pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 pub(crate) const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
+pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 
 /// `leasepb.Lease`.
@@ -27,9 +29,25 @@ pub(crate) struct Lease {
     pub ttl_seconds: i64,
 }
 
+/// The evidence that etcd wrote a list of buckets, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Trust {
+    /// It lists the member that wrote the log. It counts only where the log confirms its content.
+    Unlinked,
+    /// It names the root of a verified tree.
+    NamesTree,
+    /// The older meta page names it. No value can imitate a meta page, because their places are fixed.
+    Previous,
+    /// The newer meta page names it.
+    Current,
+}
+
 /// One version of the list of buckets.
 pub(crate) struct BucketList {
-    page: u64,
+    pub page: u64,
+    pub trust: Trust,
+    /// The root page of the bucket `key`.
+    pub key_root: Option<u64>,
     buckets: Pairs,
     pub consistent_index: u64,
     pub compact_revision: i64,
@@ -40,25 +58,24 @@ pub(crate) struct BucketList {
 pub(crate) struct SmallBuckets(BTreeMap<&'static str, Pairs>);
 
 impl BucketList {
-    pub fn read(bolt: &Bolt, page: u64) -> Option<Self> {
+    pub fn read(bolt: &Bolt, page: u64, trust: Trust) -> Option<Self> {
         let buckets = bolt.buckets_at(page).ok()?;
         let meta = bolt.pairs(buckets.get(&b"meta"[..])?).ok()?;
         let revision = |name| meta.get(name).and_then(|value| Revision::parse_main(value));
         let compaction = revision(SCHEDULED_COMPACTION).max(revision(FINISHED_COMPACTION));
         let index = meta.get(CONSISTENT_INDEX);
         let index = index.and_then(|bytes| bytes.as_slice().try_into().ok());
+        let key = buckets
+            .get(&b"key"[..])
+            .and_then(|value| BucketHeader::parse(value));
         Some(Self {
             page,
+            trust,
+            key_root: key.map(|key| if key.root == 0 { page } else { key.root }),
             buckets,
             consistent_index: index.map_or(0, u64::from_be_bytes),
             compact_revision: compaction.filter(|main| *main < MAX_REVISION).unwrap_or(0),
         })
-    }
-
-    /// The root page of the bucket `key`.
-    pub fn key_root(&self) -> Option<u64> {
-        let root = BucketHeader::parse(self.buckets.get(&b"key"[..])?)?.root;
-        Some(if root == 0 { self.page } else { root })
     }
 
     /// A bucket that has pages of its own counts only if they hold records of its kind, because
@@ -89,7 +106,10 @@ impl BucketList {
 
 fn belongs(bucket: &str, key: &[u8], value: &[u8]) -> bool {
     match bucket {
-        "auth" => key.starts_with(b"auth"),
+        "auth" => {
+            matches!((key, value), (b"authEnabled", [0 | 1]))
+                || (key == b"authRevision" && value.len() == size_of::<u64>())
+        }
         // A user and a role begin with their name, as a record begins with its key.
         "authRoles" | "authUsers" => first_field(value) == Some(key),
         "lease" => Lease::decode(value).is_ok_and(|lease| lease.id.to_be_bytes() == key),
@@ -116,6 +136,28 @@ impl SmallBuckets {
     pub fn is_auth_enabled(&self) -> bool {
         let auth = self.get("auth");
         auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1])
+    }
+
+    /// etcd raises it with every change of a user or a role, and when authentication is disabled.
+    pub fn auth_revision(&self) -> u64 {
+        let bytes = self.get("auth").remove(&b"authRevision"[..]);
+        bytes
+            .and_then(|bytes| bytes.try_into().ok())
+            .map_or(0, u64::from_be_bytes)
+    }
+
+    pub fn with_auth_data_of(mut self, other: &Self) -> Self {
+        self.0
+            .extend(AUTH_BUCKETS.map(|name| (name, other.get(name))));
+        self
+    }
+
+    pub fn is_readable(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub fn cluster_version(&self) -> Option<MinorVersion> {
+        MinorVersion::parse(self.get("cluster").get(CLUSTER_VERSION)?)
     }
 
     pub fn has_corrupt_alarm(&self) -> bool {

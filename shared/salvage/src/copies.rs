@@ -1,42 +1,82 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses among the copies of a record. They differ where an overflow page was lost or reused.
+//! Chooses among the copies of a record, and states the evidence for the chosen one.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
 
 use etcd_files::format::Revision;
 
-use crate::anchors::Puts;
+use crate::anchors::Timeline;
+use crate::database::Database;
+use crate::error::SalvageError;
+use crate::keys::{KeyId, LeaseId};
+use crate::overflow::Flaw;
 use crate::pages::{Record, after, is_before};
 
 /// Up to this many revisions may name different keys in two files, because of flipped bits.
 const TOLERATED_CONFLICTS: usize = 8;
 
-/// Where a copy lies, from the least credible place to the most.
+/// The evidence for a record, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
-    /// Outside every readable leaf.
+pub(crate) enum Source {
+    /// Only its own bytes identify it.
     Fragment,
+    /// A leaf holds it, but no verified tree links that leaf.
     Unlinked,
-    /// In a chosen tree.
+    /// A database from before the last compaction or restore links it.
+    Backup,
+    /// The log asks for it at this revision.
+    Logged,
+    /// A verified tree links it.
     Linked,
+    /// That tree is intact up to the compact revision, so it holds no key that was deleted by then.
+    Complete,
+}
+
+/// What holds the neighbors of a record without the record, as after a compaction.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Skipped {
+    No,
+    ByUnlinkedLeaf,
+    ByTree,
+}
+
+/// How another copy differs, if neither the log nor a majority decides between them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Dispute {
+    None,
+    /// An unlinked copy has another value. That is common, because free pages are partly reused.
+    UnlinkedValue,
+    Value,
+    Key,
 }
 
 /// The best copy of a record.
 #[derive(Clone, Copy)]
 pub(crate) struct Found<'a> {
     pub record: &'a Record,
-    /// Whether its value is known to be wrong.
+    pub source: Source,
+    /// Whether its content is taken to be wrong.
     pub is_torn: bool,
-    /// The most credible place of any copy.
-    pub place: Place,
-    /// Whether another copy is as credible and differs.
-    pub is_disputed: bool,
-    /// Whether some page holds its neighbors without it.
-    pub is_compacted: bool,
+    /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
+    pub is_substitute: bool,
+    pub dispute: Dispute,
+    pub skipped: Skipped,
     /// Whether it is known to be the last record of its transaction.
     pub ends_revision: bool,
 }
 
 impl Found<'_> {
+    pub fn is_confirmed(&self) -> bool {
+        self.source >= Source::Logged
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        self.skipped == Skipped::ByTree
+            || (self.skipped == Skipped::ByUnlinkedLeaf && self.source < Source::Linked)
+    }
+
     /// The record that must follow this one if nothing is lost.
     pub fn next(&self) -> Revision {
         match self.ends_revision {
@@ -46,72 +86,202 @@ impl Found<'_> {
     }
 }
 
-/// What speaks for one version of a record, in the order of its weight.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Evidence {
-    is_intact: bool,
+pub(crate) type Located<'a> = (&'a Record, Source);
+
+/// The equal copies of one revision.
+struct Version<'a> {
+    record: &'a Record,
+    source: Source,
     is_logged: bool,
+    is_intact: bool,
+    /// The members whose verified trees link it.
+    votes: usize,
     /// Whether it lies at several offsets. Members can have the same layout and lose the same page,
-    /// so copies at one offset can be wrong in the same way. Fragments alone do not count, because
-    /// a value can imitate any number of them.
+    /// so copies at one offset can be wrong in the same way.
     is_repeated: bool,
+    copies: usize,
 }
 
-impl Evidence {
-    fn of(copies: &[(&Record, Place)], puts: &Puts) -> Self {
-        let (first, mut records) = (copies[0].0, copies.iter().map(|copy| copy.0));
-        let is_logged = puts.contains(first);
-        let is_repeated = records.clone().any(|record| record.offset != first.offset)
-            && copies.iter().any(|copy| copy.1 != Place::Fragment);
+impl<'a> Version<'a> {
+    /// `copies` are sorted by their flaws.
+    fn of(copies: &[Located<'a>], databases: &[Database], is_logged: bool) -> Self {
+        let record = copies[0].0;
+        let database = |copy: &Located<'_>| &databases[usize::from(copy.0.database)];
+        let linking = copies
+            .iter()
+            .filter(|copy| copy.1 >= Source::Backup)
+            .map(database);
+        let voters = linking
+            .clone()
+            .filter(|db| !db.is_backup())
+            .map(|db| db.voter);
+        let is_first =
+            |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
+        let is_repeated = copies.iter().any(|copy| copy.0.offset != record.offset);
+        let shows_no_loss =
+            |db: &Database| db.verified.tree.is_whole() && db.last_lists().next().is_some();
         Self {
-            is_intact: !first.is_torn
-                && (is_logged || is_repeated || records.any(|record| !record.is_suspect)),
-            is_logged,
+            record,
+            source: copies
+                .iter()
+                .map(|copy| copy.1)
+                .fold(Source::Fragment, Source::max),
+            is_logged: is_logged && record.flaw < Flaw::Certain,
+            is_intact: match record.flaw {
+                Flaw::None => true,
+                Flaw::Possible => is_logged || is_repeated || linking.clone().any(shows_no_loss),
+                Flaw::Likely => is_logged,
+                Flaw::Certain => false,
+            },
+            votes: voters.clone().enumerate().filter(is_first).count(),
             is_repeated,
+            copies: copies.len(),
         }
+    }
+
+    fn is_linked(&self) -> bool {
+        self.source >= Source::Backup
+    }
+
+    fn name(&self) -> (Revision, KeyId) {
+        (self.record.revision, self.record.key)
+    }
+
+    /// Whether the two can be copies of one record. A changed byte alters the key or the value, but
+    /// not both. All deletions have the same value, so their keys must have the same length.
+    fn resembles(&self, other: &Self) -> bool {
+        let rest = |r: &Record| (r.revision, r.content, r.counters, r.bytes);
+        self.name() == other.name() || rest(self.record) == rest(other.record)
     }
 }
 
-/// The best copy of each revision, sorted. Fails with two databases that record different histories.
+/// The best copy of each revision, sorted. Fails if two databases record different histories.
 pub(crate) fn best_copies<'a>(
-    mut copies: Vec<(&'a Record, Place)>,
-    puts: &Puts,
-) -> Result<Vec<Found<'a>>, [u16; 2]> {
-    let version = |record: &Record| (record.revision, record.key, record.is_torn, record.content);
+    mut copies: Vec<Located<'a>>,
+    databases: &[Database],
+    timeline: &Timeline<'_>,
+) -> Result<Vec<Found<'a>>, SalvageError> {
+    let version = |r: &Record| {
+        (
+            r.revision,
+            r.key,
+            r.flaw == Flaw::Certain,
+            r.content,
+            r.counters,
+        )
+    };
+    let order = |r: &Record| (version(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|a, b| {
-        (a.0.revision.cmp(&b.0.revision)).then_with(|| version(a.0).cmp(&version(b.0)))
+        a.0.revision
+            .cmp(&b.0.revision)
+            .then_with(|| order(a.0).cmp(&order(b.0)))
     });
     let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
+    let (mut versions, mut leases) = (Vec::new(), HashMap::new());
     for same in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
-        let in_leaves = same.iter().filter(|copy| copy.1 != Place::Fragment);
-        let in_leaves = in_leaves.map(|copy| copy.0);
-        let name = |record: &Record| (record.revision, record.key);
-        let named = in_leaves.clone().next().map(name);
-        let versions = same.chunk_by(|a, b| version(a.0) == version(b.0));
-        let ranked = versions.filter_map(|copies| {
-            let (record, place) = (copies[0].0, copies.iter().map(|copy| copy.1).max()?);
-            // A fragment can supply a value, but cannot overrule the key that a leaf names.
-            (place != Place::Fragment || named.is_none_or(|named| named == name(record)))
-                .then(|| ((Evidence::of(copies, puts), copies.len(), place), record))
-        });
-        let Some(((evidence, ..), record)) = ranked.clone().max_by_key(|(rank, _)| *rank) else {
+        versions.clear();
+        versions.extend(
+            same.chunk_by(|a, b| version(a.0) == version(b.0))
+                .map(|copies| {
+                    let record = copies[0].0;
+                    let lease = record
+                        .revision
+                        .is_tombstone
+                        .then(|| leases.get(&record.key).copied());
+                    Version::of(
+                        copies,
+                        databases,
+                        timeline.confirms(record, lease.flatten().unwrap_or_default()),
+                    )
+                }),
+        );
+        let Some(best) = choose(&versions) else {
             continue;
         };
-        let mut others = in_leaves.filter(|other| other.database != record.database);
-        if let Some(other) = others.find(|other| other.key != record.key) {
+        let record = best.record;
+        let mut others = versions
+            .iter()
+            .filter(|v| v.is_linked() && v.record.database != record.database);
+        if let Some(other) = others.find(|other| other.record.key != record.key) {
             conflicts += 1;
             if conflicts > TOLERATED_CONFLICTS {
-                return Err([record.database, other.database]);
+                let [first, second] =
+                    [record, other.record].map(|r| &databases[usize::from(r.database)].path);
+                return Err(SalvageError::different(first, second));
             }
         }
-        found.push(Found {
-            record,
-            is_torn: !evidence.is_intact,
-            place: (same.iter().map(|copy| copy.1)).fold(Place::Fragment, Place::max),
-            is_disputed: ranked.filter(|(rank, _)| rank.0 == evidence).count() > 1,
-            is_compacted: false,
-            ends_revision: false,
-        });
+        match record.content.lease {
+            _ if !best.is_confirmed() => {}
+            LeaseId::NONE => drop(leases.remove(&record.key)),
+            lease => drop(leases.insert(record.key, lease)),
+        }
+        found.push(best);
     }
     Ok(found)
+}
+
+/// The log decides first, and then a majority of the members. Unlinked copies never outvote a linked one.
+fn choose<'a>(versions: &[Version<'a>]) -> Option<Found<'a>> {
+    let placed = versions.iter().max_by_key(|version| version.source)?;
+    let eligible = versions.iter().filter(|version| {
+        version.is_linked()
+            || version.source == placed.source
+            || (version.is_logged && (placed.source < Source::Linked || version.resembles(placed)))
+            || (version.source > Source::Fragment && version.name() == placed.name())
+    });
+    let best = eligible.max_by_key(|v| {
+        let evidence = (
+            v.is_logged,
+            v.is_intact,
+            v.source.min(Source::Linked),
+            Reverse(v.record.flaw),
+            v.votes,
+        );
+        (
+            evidence,
+            v.is_repeated,
+            v.copies,
+            Reverse((v.record.database, v.record.offset)),
+        )
+    })?;
+    let rivals = versions.iter().filter(|v| {
+        let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
+        !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged
+    });
+    let has_majority = best.votes
+        > rivals
+            .clone()
+            .map(|rival| rival.votes)
+            .sum::<usize>()
+            .max(1);
+    let disputes = rivals.map(|rival| match rival.name() == best.name() {
+        _ if has_majority && !rival.is_linked() => Dispute::None,
+        // The key is still listed, because members with the same layout can lose the same page.
+        true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
+        _ if has_majority => Dispute::None,
+        true if rival.is_linked() || rival.record.flaw < best.record.flaw => Dispute::Value,
+        true if best.is_repeated && !rival.is_repeated => Dispute::None,
+        true => Dispute::UnlinkedValue,
+        false
+            if rival.is_linked()
+                || !best.is_linked()
+                || (rival.resembles(best) && !best.is_logged) =>
+        {
+            Dispute::Key
+        }
+        false => Dispute::None,
+    });
+    Some(Found {
+        record: best.record,
+        source: placed.source.max(if best.is_logged {
+            Source::Logged
+        } else {
+            Source::Fragment
+        }),
+        is_torn: !best.is_intact,
+        is_substitute: placed.is_linked() && !best.is_linked() && !best.is_logged,
+        dispute: disputes.fold(Dispute::None, Dispute::max),
+        skipped: Skipped::No,
+        ends_revision: false,
+    })
 }

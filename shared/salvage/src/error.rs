@@ -7,6 +7,8 @@ use base::error::{Explain, Kind};
 use etcd_files::DbError;
 use thiserror::Error;
 
+use crate::version::MinorVersion;
+
 /// Why no database was written.
 #[derive(Debug, Error)]
 pub enum SalvageError {
@@ -23,9 +25,16 @@ pub enum SalvageError {
     )]
     DifferentClusters { first: PathBuf, second: PathBuf },
     #[error(
-        "no file holds a readable and current copy of etcd's authentication data, and a database without it would turn authentication off"
+        "no file holds a readable and current copy of etcd's authentication data, and {}",
+        if *was_on { "the files show that authentication was on" } else { "a database without it would turn authentication off" }
     )]
-    AuthUnreadable,
+    AuthUnreadable { was_on: bool },
+    #[error("the log must be replayed to rebuild this database, and there is no etcd in PATH")]
+    NeedsEtcd { version: Option<MinorVersion> },
+    #[error("the files hold too many records for the {} MB of memory that are available", available_bytes / 1_000_000)]
+    OutOfMemory { available_bytes: u64 },
+    #[error("\"{}\" is a single segment of a log", path.display())]
+    SingleSegment { path: PathBuf },
     #[error("the files hold no records, and no log that can be replayed from its first entry")]
     NoRecords,
     #[error("etcd did not finish the replay in \"{}\"", path.display())]
@@ -53,10 +62,14 @@ impl Explain for SalvageError {
     fn kind(&self) -> Kind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::Write { .. } | Self::NotReplayed { .. } => Kind::Failed,
+            Self::Write { .. } | Self::NotReplayed { .. } | Self::OutOfMemory { .. } => {
+                Kind::Failed
+            }
+            Self::SingleSegment { .. } => Kind::Usage,
             Self::InUse { .. }
             | Self::DifferentClusters { .. }
-            | Self::AuthUnreadable
+            | Self::AuthUnreadable { .. }
+            | Self::NeedsEtcd { .. }
             | Self::NoRecords => Kind::Refused,
         }
     }
@@ -72,10 +85,17 @@ impl Explain for SalvageError {
             Self::DifferentClusters { .. } => {
                 "compare them with `kubectl etcd-health db DIRECTORY`, and use the files of only one"
             }
-            Self::AuthUnreadable | Self::NoRecords => {
+            Self::SingleSegment { .. } => "name the directory that contains it",
+            Self::OutOfMemory { .. } => {
+                "raise the memory limit, or run `kubectl etcd-replace salvage` on a copy of the files on a larger machine"
+            }
+            Self::AuthUnreadable { was_on: false } => {
+                "if this cluster did not use `etcdctl auth enable`, add `--auth-was-off`. Otherwise, add the files of another member or a recent backup"
+            }
+            Self::AuthUnreadable { .. } | Self::NoRecords => {
                 "add the files of another member or a recent backup, or restore that backup instead"
             }
-            Self::NotReplayed { .. } => {
+            Self::NotReplayed { .. } | Self::NeedsEtcd { .. } => {
                 "name an etcd of the cluster's version with `--etcd-binary FILE`"
             }
         };

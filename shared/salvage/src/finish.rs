@@ -11,14 +11,17 @@ use etcd_files::{Part, Progress, Source as _};
 
 use crate::Watch;
 use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
-use crate::buckets::{AUTH_BUCKETS, CONSISTENT_INDEX};
+use crate::buckets::{
+    AUTH_BUCKETS, BucketList, CLUSTER_VERSION, CONSISTENT_INDEX, SmallBuckets, Trust,
+};
 use crate::error::SalvageError;
 use crate::keys::KeyId;
+use crate::review::Doubt;
 use crate::salvage::Salvage;
-use crate::settle::Doubt;
 use crate::snapshot::{mark_compacted, put_bump, write_snapshot};
 use crate::stage::is_replayed;
 use crate::summary::{Case, Summary};
+use crate::version::MinorVersion;
 
 /// The records that a replay wrote.
 type Written = BTreeMap<Revision, Option<KeyId>>;
@@ -29,7 +32,7 @@ impl Salvage {
     /// one found, and marked as compacted.
     ///
     /// # Errors
-    /// The replay is unfinished, or the snapshot cannot be written.
+    /// The replay is unfinished, it ends with the wrong authentication data, or the snapshot cannot be written.
     pub fn finish(
         &mut self,
         replayed: Option<&Path>,
@@ -43,6 +46,19 @@ impl Salvage {
         }
         let open = |path| Bolt::open(path).map_err(SalvageError::reading(path));
         let replayed = replayed.map(open).transpose()?;
+        let auth = replayed.as_ref().map_or_else(
+            || Some(self.plan.buckets.clone()),
+            |bolt| {
+                let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::Current)?;
+                Some(list.small_buckets(bolt)).filter(SmallBuckets::has_auth_data)
+            },
+        );
+        let auth = auth.ok_or_else(|| SalvageError::NotReplayed {
+            path: snapshot.to_owned(),
+        })?;
+        let requirements = self.auth_requirements();
+        requirements.check(Some(&auth))?;
+        let auth = requirements.later.unwrap_or(auth);
         let mut written = Written::new();
         write_snapshot(snapshot, |writer| {
             let mut bumped = None;
@@ -51,10 +67,13 @@ impl Salvage {
                     Some(bolt) => written = self.copy_records(bolt, records, watch)?,
                     None => self.write_records(records, watch)?,
                 }
-                let highest = self.highest_revision.max(self.last_revision(&written));
+                let highest = self.highest_revision().max(self.last_revision(&written));
                 bumped = bump.map(|bump| highest + bump);
                 bumped.map_or(Ok(()), |revision| put_bump(records, revision))
             })?;
+            for name in AUTH_BUCKETS {
+                writer.small_bucket(name.as_bytes(), &auth.get(name))?;
+            }
             self.write_small_buckets(writer, replayed.as_ref(), bumped)
         })?;
         Ok(self.verify(&written))
@@ -99,19 +118,18 @@ impl Salvage {
         bumped: Option<i64>,
     ) -> io::Result<()> {
         let original = |name: &str| self.plan.buckets.get(name);
-        let current = |name: &str, base: Pairs| match replayed {
-            Some(bolt) => bolt.pairs(&bucket_of(bolt, name)?),
-            None => Ok(base),
+        let leases = match replayed {
+            Some(bolt) => bolt.pairs(&bucket_of(bolt, "lease")?)?,
+            None => self.lease_bucket(),
         };
-        for name in AUTH_BUCKETS {
-            writer.small_bucket(name.as_bytes(), &current(name, original(name))?)?;
-        }
-        writer.small_bucket(b"lease", &current("lease", self.lease_bucket())?)?;
-        for name in ["cluster", "members", "members_removed"] {
+        writer.small_bucket(b"lease", &leases)?;
+        for name in ["members", "members_removed"] {
             writer.small_bucket(name.as_bytes(), &original(name))?;
         }
         writer.small_bucket(b"alarm", &Pairs::new())?;
-        let mut meta = original("meta");
+        let (mut cluster, mut meta) = (original("cluster"), original("meta"));
+        self.add_versions(&mut cluster, &mut meta);
+        writer.small_bucket(b"cluster", &cluster)?;
         meta.extend(self.compaction_marks());
         let index = self.last_index().to_be_bytes();
         meta.insert(CONSISTENT_INDEX.to_vec(), index.to_vec());
@@ -121,25 +139,47 @@ impl Salvage {
         writer.small_bucket(b"meta", &meta)
     }
 
-    /// A record that was found for a replayed revision must name the same key as the replay.
+    /// A base from the log alone lacks the fields by which etcd recognizes the format of its database.
+    fn add_versions(&self, cluster: &mut Pairs, meta: &mut Pairs) {
+        let Some(version) = self.cluster_version() else {
+            return;
+        };
+        let text = format!("{version}.0").into_bytes();
+        cluster
+            .entry(CLUSTER_VERSION.to_vec())
+            .or_insert(text.clone());
+        if !meta.is_empty() {
+            return;
+        }
+        if version >= MinorVersion(3, 5) {
+            let term = self.inputs.logs.first().map_or(1, |log| log.rank().0);
+            meta.insert(b"term".to_vec(), term.to_be_bytes().to_vec());
+            let voters = format!(
+                r#"{{"voters":{:?},"auto_leave":false}}"#,
+                self.inputs.owners
+            );
+            meta.insert(b"confState".to_vec(), voters.into_bytes());
+        }
+        if version >= MinorVersion(3, 6) {
+            meta.insert(b"storageVersion".to_vec(), text);
+        }
+    }
+
+    /// A confirmed record of a replayed revision must name the same key as the replay.
     fn verify(&mut self, written: &Written) -> Summary {
         let revision = self.last_revision(written);
-        let replayed = self.plan.revision + 1..=revision;
-        let records = self
-            .inputs
-            .databases
+        let found = self
+            .plan
+            .later_records
             .iter()
-            .flat_map(|db| &db.pages.records);
-        let mut found = HashMap::new();
-        for record in records.filter(|record| replayed.contains(&record.revision.main)) {
-            let place = (record.revision.main, record.revision.sub);
-            let (_, is_reproduced) = found.entry(place).or_insert((record.key, false));
-            *is_reproduced |= written.get(&record.revision) == Some(&Some(record.key));
-        }
-        let differing: Vec<_> = found.values().filter(|(_, is_same)| !is_same).collect();
+            .filter(|(at, _)| at.main <= revision);
+        let differing: Vec<_> = found
+            .clone()
+            .filter(|(at, key)| written.get(at) != Some(&Some(*key)))
+            .collect();
         let doubts = differing
             .iter()
-            .map(|(key, _)| (*key, Doubt::DiffersFromReplay));
+            .map(|(_, key)| (*key, Doubt::DiffersFromReplay));
         self.plan.keys.doubts.extend(doubts);
 
         let mut tally = self.tally();
@@ -164,8 +204,9 @@ impl Salvage {
             },
             is_final: true,
             revision,
-            missing_revisions: (self.highest_revision - reached).max(0).unsigned_abs(),
-            verified_records: (found.len() - differing.len()) as u64,
+            missing_revisions: (self.highest_revision() - reached).max(0).unsigned_abs(),
+            omissions: self.omissions(reached).1,
+            verified_records: (found.count() - differing.len()) as u64,
             differing_records: differing.len() as u64,
             resources: tally.into_resources(),
             ..expected

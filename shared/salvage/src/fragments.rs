@@ -44,7 +44,7 @@ impl Fragment {
             let found = Self::find(bytes, start..bytes.len())?;
             let next = Self::at(bytes, found.record.end);
             if next.is_some_and(|next| is_before(found.revision, next.revision))
-                || ends_leaf(bytes, found.record.end, page_bytes) == Some(true)
+                || ends_leaf(bytes, found.record.end, page_bytes)
             {
                 return Some(found);
             }

@@ -162,7 +162,7 @@ impl Guesser<'_> {
             return guess;
         }
         let is_later = lowest >= revision || guess.outcome == Outcome::Found;
-        let exists = put.is_some_and(|found| !found.is_compacted);
+        let exists = put.is_some_and(|found| !found.is_compacted());
         let (floor, is_certain) = match (step.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
             (Condition::None, _) => (lowest + 1, is_later),

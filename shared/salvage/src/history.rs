@@ -1,187 +1,280 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Merges the records of all pages into one history. A record never changes once it is written, so
-//! any copy is true. What a page cannot show by itself is whether a compaction has removed it since.
+//! Merges the records of all pages into one history, in which each record has its evidence.
 
 use std::ops::RangeInclusive;
 
 use etcd_files::format::Revision;
 
-use crate::anchors::{Anchor, Puts};
-use crate::copies::{Found, Place, best_copies};
+use crate::anchors::Timeline;
+use crate::copies::{Dispute, Found, Located, Skipped, Source, best_copies};
+use crate::database::Database;
 use crate::error::SalvageError;
-use crate::input::{Database, Inputs};
+use crate::input::Inputs;
 use crate::log::Log;
-use crate::pages::{Record, after, is_before};
+use crate::overflow::Flaw;
+use crate::pages::{Node, after, is_before};
 use crate::request::{Action, Request};
-use crate::tree::Tree;
+
+/// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
+/// most this many revisions. A record that is further away is taken for part of a value.
+const MAX_STEP: i64 = 256;
 
 pub(crate) struct History<'a> {
     /// Sorted, with each revision once.
     pub found: Vec<Found<'a>>,
-    pub anchors: Vec<Anchor>,
+    pub timeline: Timeline<'a>,
     /// Records up to this revision may have been compacted.
     pub compact_revision: i64,
-    tree: Tree,
-}
-
-/// The leaves of one database that are used, and its best tree.
-struct View<'a> {
-    database: &'a Database,
-    leaves: Vec<(u64, &'a [Record])>,
-    tree: Tree,
+    /// The database whose tree shows which records must exist.
+    pub primary: &'a Database,
 }
 
 impl<'a> History<'a> {
-    /// The history in the last transaction of a sound database. Its free pages are left out, because
-    /// they can be newer than that.
-    pub fn of_sound(database: &'a Database, log: Option<&Log>) -> Result<Self, SalvageError> {
-        let mut view = View::of(database);
-        let pages = view.linked_pages();
-        (view.leaves).retain(|(page, _)| pages.binary_search(page).is_ok());
-        let list = database.lists.first();
-        Self::merge(vec![view], list.map_or(0, |l| l.compact_revision), log)
-    }
-
-    /// The history in all pages of all databases.
-    pub fn of_all(inputs: &'a Inputs, log: Option<&Log>) -> Result<Self, SalvageError> {
-        let mut views: Vec<_> = inputs.databases.iter().map(View::of).collect();
-        let compact_revision = compact_revision(inputs, &views);
-        let mut newest: Vec<Option<Revision>> = vec![None; inputs.keys.count()];
-        for record in inputs.databases.iter().flat_map(|db| &db.pages.records) {
-            let known = &mut newest[record.key.position()];
-            *known = Some(record.revision).max(*known);
-        }
-        let oldest_in_use = (newest.into_iter().flatten()).filter(|at| !at.is_tombstone);
-        let oldest_in_use = oldest_in_use.min();
-        for view in &mut views {
-            if view.database.sound_revision.is_none() {
-                view.tree = Tree::best(&view.database.pages, compact_revision, oldest_in_use);
-            }
-        }
-        Self::merge(views, compact_revision, log)
-    }
-
-    fn merge(
-        mut views: Vec<View<'a>>,
-        compact_revision: i64,
-        log: Option<&Log>,
+    /// The history as `primary` knew it, or else after the last compaction that any file shows.
+    pub fn of(
+        inputs: &'a Inputs,
+        primary: Option<&'a Database>,
+        log: Option<&'a Log>,
     ) -> Result<Self, SalvageError> {
-        views.sort_by_key(|view| std::cmp::Reverse(view.tree.rank(compact_revision)));
-        let puts = log.map(Puts::of).unwrap_or_default();
-        let intact = views.first().map(|view| view.tree.intact_until());
-        let copies = views
-            .iter()
-            .flat_map(|view| view.copies(intact, compact_revision));
-        let found = best_copies(copies.collect(), &puts).map_err(|positions| {
-            let [first, second] = positions.map(|position| {
-                let mut databases = views.iter().map(|view| view.database);
-                let database = databases.find(|database| database.position == position);
-                database.map(|db| db.path.clone()).unwrap_or_default()
+        let records = |is_linked: bool| {
+            let copies = inputs
+                .databases
+                .iter()
+                .filter(|db| db.shares_indexes)
+                .flat_map(|db| copies(db, Source::Linked));
+            let copies = copies.filter(move |copy| {
+                (copy.1 == Source::Linked) == is_linked && copy.1 != Source::Fragment
             });
-            SalvageError::different(&first, &second)
-        })?;
+            copies
+                .map(|copy| copy.0)
+                .filter(|record| record.flaw < Flaw::Certain)
+        };
+        let entries = log.map_or(&[][..], |log| &log.entries);
+        let timeline = Timeline::new(entries, &inputs.keys, records(true), records(false));
+        let compact_revision = primary.map_or_else(
+            || last_compaction(inputs, &timeline),
+            |db| db.verified.compact_revision,
+        );
+        let best = inputs.deciding().max_by_key(|db| {
+            let tree = &db.verified.tree;
+            (
+                !db.is_altered(),
+                tree.coverage(compact_revision),
+                tree.intact_until(),
+            )
+        });
+        let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
+        let source = |database: &Database| {
+            let is_deciding = inputs
+                .deciding()
+                .chain([primary])
+                .any(|db| std::ptr::eq(db, database));
+            let tree = &database.verified.tree;
+            match tree.intact_until().main > compact_revision {
+                _ if !is_deciding => Source::Backup,
+                true => Source::Complete,
+                false if tree.is_whole() && database.is_sound => Source::Backup,
+                false => Source::Linked,
+            }
+        };
+        let all = inputs
+            .databases
+            .iter()
+            .flat_map(|db| copies(db, source(db)));
+        let found = best_copies(all.collect(), &inputs.databases, &timeline)?;
         let mut history = Self {
             found,
-            anchors: Vec::new(),
+            timeline,
             compact_revision,
-            tree: Tree::default(),
+            primary,
         };
-        history.compare_neighbors(&views);
-        (history.found).retain(|found| found.place != Place::Fragment || !found.is_compacted);
-        let intact = history.found.iter().filter(|found| !found.is_torn);
-        history.anchors = puts.anchors(intact.map(|found| found.record));
-        if let Some(log) = log {
-            history.compare_with_log(log, &puts);
-        }
-        history.tree = views.into_iter().next().map(|v| v.tree).unwrap_or_default();
+        // A later compaction says nothing about the records that this history must have.
+        let witnesses = inputs
+            .deciding()
+            .filter(|db| db.verified.compact_revision <= compact_revision);
+        history.compare_with_trees(
+            witnesses
+                .clone()
+                .filter(|db| !std::ptr::eq(*db, primary))
+                .chain([primary]),
+        );
+        history.compare_with_log();
+        history.compare_with_unlinked_leaves(witnesses);
         Ok(history)
     }
 
     /// The position of the first record at or after `revision`.
-    fn position(&self, revision: Revision) -> usize {
+    pub fn position(&self, revision: Revision) -> usize {
         (self.found).partition_point(|found| is_before(found.record.revision, revision))
     }
 
-    /// Notes what lies between two records that a leaf or a tree has side by side.
-    fn compare_neighbors(&mut self, views: &[View<'_>]) {
-        // How many gaps begin at each position, less those that end there.
-        let mut gaps = vec![0i32; self.found.len() + 1];
-        let mut neighbors = |history: &mut Self, at: usize, next: Revision| {
-            let following = history.found.get(at + 1).map(|found| found.record.revision);
-            let next_at = match following == Some(next) {
-                true => at + 1,
-                false => history.position(next),
-            };
-            if let Some(found) = history.found.get_mut(at).filter(|_| next_at > at) {
-                found.ends_revision |= next.main > found.record.revision.main && next_at == at + 1;
-                gaps[at + 1] += 1;
-                gaps[next_at] -= 1;
-            }
-            next_at
-        };
-        for view in views {
-            for (_, records) in &view.leaves {
-                let mut revisions = records.iter().map(|record| record.revision);
-                let first = revisions.next().map_or(0, |first| self.position(first));
-                revisions.fold(first, |at, next| neighbors(self, at, next));
-            }
-            let pages = &view.database.pages;
-            for piece in &view.tree.pieces {
-                let bounds = pages.nodes.get(&piece.page).and_then(|n| pages.bounds(n));
-                if let Some((_, last)) = bounds {
-                    let at = self.position(last);
-                    neighbors(self, at, piece.until);
-                }
-            }
-        }
-        let mut open = 0;
-        for (found, change) in self.found.iter_mut().zip(gaps) {
-            open += change;
-            found.is_compacted = open > 0 && found.record.revision.main <= self.compact_revision;
+    /// The same, but faster if that is the record after position `at`.
+    fn position_after(&self, at: usize, revision: Revision) -> usize {
+        match self.found.get(at + 1) {
+            Some(next) if next.record.revision == revision => at + 1,
+            _ => self.position(revision),
         }
     }
 
-    /// Finds the values that the log contradicts, and the transactions that it shows to be whole.
-    fn compare_with_log(&mut self, log: &Log, puts: &Puts) {
-        let Some(first) = self.anchors.first() else {
-            return;
-        };
-        // The newest record can be the garbled one, so the last anchor is no limit.
-        let logged = first.revision..;
-        for found in &mut self.found {
-            let Revision { main, sub, .. } = found.record.revision;
-            if !logged.contains(&main) {
-                continue;
+    /// Notes what lies between two records that a verified tree has side by side.
+    fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
+        for database in databases {
+            let tree = &database.verified.tree;
+            self.skip(0, tree.oldest.map_or(0, |oldest| self.position(oldest)));
+            for piece in &tree.pieces {
+                let records = database.pages.records[piece.records.clone()].iter();
+                let mut at = self.position(piece.first);
+                for next in records
+                    .skip(1)
+                    .map(|record| record.revision)
+                    .chain([piece.until])
+                {
+                    let next_at = self.position_after(at, next);
+                    if let Some(found) = self.found.get_mut(at) {
+                        found.ends_revision |= next.main > found.record.revision.main;
+                    }
+                    self.skip(at + 1, next_at);
+                    at = next_at;
+                }
             }
-            found.is_torn |= puts.excludes(found.record);
-            if let Ok(at) = self.anchors.binary_search_by_key(&main, |a| a.revision) {
-                let writes = log.entries[self.anchors[at].entry].request.writes();
+        }
+    }
+
+    fn skip(&mut self, first: usize, end: usize) {
+        for found in self.found.get_mut(first..end).unwrap_or_default() {
+            if found.record.revision.main <= self.compact_revision {
+                found.skipped = Skipped::ByTree;
+            }
+        }
+    }
+
+    /// Drops the unconfirmed records that cannot be real, and finds the values that the log contradicts
+    /// and the transactions that it shows to be whole.
+    fn compare_with_log(&mut self) {
+        let (timeline, mut ended) = (&self.timeline, 0);
+        self.found.retain_mut(|found| {
+            let Revision {
+                main,
+                sub,
+                is_tombstone,
+            } = found.record.revision;
+            let is_covered = timeline.covers(main);
+            if (main == ended && found.source < Source::Linked)
+                || (is_covered && !found.is_confirmed())
+            {
+                return false;
+            }
+            found.is_torn |= is_covered && !is_tombstone && !timeline.may_put(found.record);
+            if let Ok(at) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
+                let writes = timeline.entries[timeline.anchors[at].entry]
+                    .request
+                    .writes();
                 let is_range = |action: &Action| matches!(action, Action::DeleteUntil(_));
                 found.ends_revision |= sub + 1 == writes.len() as i64
                     && !writes.iter().any(|write| is_range(&write.action));
             }
+            if found.ends_revision && main > self.compact_revision {
+                ended = main;
+            }
+            true
+        });
+    }
+
+    /// An unlinked leaf is evidence only inside a gap, where no verified tree links a record.
+    fn compare_with_unlinked_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) {
+        // The furthest position that a leaf has directly after each position.
+        let mut neighbors = vec![0; self.found.len()];
+        for database in databases {
+            let leaves = database
+                .pages
+                .nodes
+                .values()
+                .map(|node| database.pages.records_of(node));
+            for run in leaves.flat_map(|leaf| leaf.chunk_by(|_, next| !next.follows_gap)) {
+                let mut at = self.position(run[0].revision);
+                for pair in run.windows(2) {
+                    let next = self.position_after(at, pair[1].revision);
+                    let is_chosen = [at, next].iter().zip(pair).all(|(at, record)| {
+                        self.found.get(*at).is_some_and(|f| {
+                            (f.record.revision, f.record.key) == (record.revision, record.key)
+                        })
+                    });
+                    if is_chosen {
+                        neighbors[at] = next.max(neighbors[at]);
+                        self.found[at].ends_revision |= next == at + 1
+                            && self.found[next].is_confirmed()
+                            && pair[1].revision.main > pair[0].revision.main;
+                    }
+                    at = next;
+                }
+            }
         }
+        let mut next_linked = self.found.len();
+        for (at, found) in self.found.iter().enumerate().rev() {
+            if neighbors[at] > next_linked {
+                neighbors[at] = 0;
+            }
+            if found.source >= Source::Linked && found.skipped == Skipped::No {
+                next_linked = at;
+            }
+        }
+        let mut until = 0;
+        for (at, found) in self.found.iter_mut().enumerate() {
+            if at < until && found.record.revision.main <= self.compact_revision {
+                found.skipped = found.skipped.max(Skipped::ByUnlinkedLeaf);
+            }
+            until = until.max(neighbors[at]);
+        }
+    }
+
+    /// The last record that is confirmed, or that continues the confirmed ones from `revision` on.
+    pub fn last_shown(&self, mut revision: i64) -> Option<&Found<'a>> {
+        let later = self.found[self.position(Revision::first_of(revision))..].iter();
+        later.fold(None, |last, found| {
+            let Revision {
+                main, is_tombstone, ..
+            } = found.record.revision;
+            // A deletion does not repeat its revision, so a flipped bit could have raised it.
+            let is_shown = found.source == Source::Logged
+                || (found.source != Source::Fragment
+                    && main - revision <= if is_tombstone { 1 } else { MAX_STEP });
+            if !is_shown {
+                return last;
+            }
+            revision = main;
+            Some(found)
+        })
     }
 
     /// The highest revision whose state is known in full, if any. That needs a tree that is intact
     /// up to the compact revision, or up to a point from which no revision is missing.
     pub fn complete_until(&self) -> Option<i64> {
         let first_uncompacted = Revision::first_of(self.compact_revision.max(1) + 1);
-        let mut expected = self.tree.intact_until().min(first_uncompacted);
+        let mut expected = self
+            .primary
+            .verified
+            .tree
+            .intact_until()
+            .min(first_uncompacted);
         let start = self.position(expected);
         let previous = start.checked_sub(1).map(|at| &self.found[at]);
         if previous.is_some_and(|p| p.ends_revision && after(p.record.revision) == expected) {
             expected = Revision::first_of(expected.main + 1);
         }
-        for found in &self.found[start..] {
-            let is_usable = !found.is_torn && found.place != Place::Fragment;
+        for found in self.found[start..]
+            .iter()
+            .filter(|found| found.is_confirmed())
+        {
+            let is_usable =
+                !found.is_torn && !found.is_substitute && found.dispute < Dispute::Value;
             if !is_usable || is_before(expected, found.record.revision) {
                 break;
             }
             expected = found.next();
         }
-        Some(expected.main - 1).filter(|end| *end >= self.compact_revision)
+        Some(expected.main - 1)
+            .filter(|end| *end >= self.compact_revision && !self.primary.is_altered())
     }
 
     /// Whether all records of this revision were found.
@@ -189,7 +282,8 @@ impl<'a> History<'a> {
         let mut records = self.found[self.position(Revision::first_of(revision))..].iter();
         let last = (0..).zip(&mut records).find_map(|(sub, found)| {
             let at = found.record.revision;
-            let is_next = (at.main, at.sub) == (revision, sub) && !found.is_torn;
+            let is_next =
+                (at.main, at.sub) == (revision, sub) && !found.is_torn && found.is_confirmed();
             (!is_next || found.ends_revision).then_some(is_next)
         });
         last == Some(true)
@@ -198,8 +292,8 @@ impl<'a> History<'a> {
     /// The revisions of which records may be lost, sorted and without overlap.
     pub fn lost(&self) -> Vec<RangeInclusive<i64>> {
         let mut lost = Vec::new();
-        let mut until = self.tree.intact_until();
-        for piece in &self.tree.pieces {
+        let mut until = self.primary.verified.tree.intact_until();
+        for piece in &self.primary.verified.tree.pieces {
             if is_before(until, piece.first) {
                 lost.push((until.main, piece.first.main.min(self.compact_revision)));
             }
@@ -207,7 +301,7 @@ impl<'a> History<'a> {
         }
         lost.push((until.main, self.compact_revision));
         let mut expected = Revision::first_of(self.compact_revision + 1);
-        for found in &self.found {
+        for found in self.found.iter().filter(|found| found.is_confirmed()) {
             let at = found.record.revision;
             if is_before(expected, at) {
                 lost.push((expected.main, at.main));
@@ -228,84 +322,35 @@ impl<'a> History<'a> {
     }
 }
 
-impl<'a> View<'a> {
-    fn of(database: &'a Database) -> Self {
-        let pages = &database.pages;
-        let leaves = pages.nodes.iter();
-        let leaves = leaves.map(|(page, node)| (*page, pages.records_of(node)));
-        let root = database.lists.first().and_then(|list| list.key_root());
-        let tree = (database.sound_revision).map(|revision| Tree::of_sound(pages, root, revision));
-        Self {
-            database,
-            leaves: leaves.filter(|(_, records)| !records.is_empty()).collect(),
-            tree: tree.unwrap_or_default(),
-        }
-    }
-
-    /// Its records with their places. A value can contain what looks like a fragment, so fragments
-    /// count only from where the best tree is no longer `intact`, and up to the compact revision.
-    fn copies(
-        &self,
-        intact: Option<Revision>,
-        compact_revision: i64,
-    ) -> impl Iterator<Item = (&'a Record, Place)> {
-        // An old backup is sound, but its keys may have been deleted since.
-        let is_old = (self.database.sound_revision).is_some_and(|at| at < compact_revision);
-        let linked = self.linked_pages();
-        let in_leaves = self.leaves.iter().flat_map(move |(page, records)| {
-            let place = match !is_old && linked.binary_search(page).is_ok() {
-                true => Place::Linked,
-                false => Place::Unlinked,
-            };
-            records.iter().map(move |record| (record, place))
-        });
-        let fragments = self.database.pages.fragments.iter().filter(move |record| {
-            Some(record.revision) >= intact && record.revision.main <= compact_revision
-        });
-        in_leaves.chain(fragments.map(|record| (record, Place::Fragment)))
-    }
-
-    /// Sorted.
-    fn linked_pages(&self) -> Vec<u64> {
-        let mut pages: Vec<_> = self.tree.pieces.iter().map(|piece| piece.page).collect();
-        pages.sort_unstable();
-        pages
-    }
-}
-
-/// The highest revision that the cluster is known to have reached. A put repeats its revision, but
-/// a deletion does not, so a deletion counts only if it continues the others.
-pub(crate) fn highest_revision(inputs: &Inputs) -> i64 {
-    let records = inputs.databases.iter().flat_map(|db| &db.pages.records);
-    let revisions = records.map(|record| record.revision);
-    let puts = revisions.clone().filter(|at| !at.is_tombstone);
-    let stated = inputs.databases.iter().flat_map(|database| {
-        let lists = database.lists.iter().map(|list| list.compact_revision);
-        lists.chain(database.sound_revision)
+/// The records of a database. Those that its verified trees link get the source `linked`.
+fn copies(database: &Database, linked: Source) -> impl Iterator<Item = Located<'_>> {
+    let pages = &database.pages;
+    let positions = pages.nodes.values().flat_map(|node| match node {
+        Node::Leaf { records, .. } => records.clone(),
+        Node::Branch(_) => 0..0,
     });
-    let highest = puts.map(|at| at.main).chain(stated).fold(1, i64::max);
-    let mut later: Vec<_> = (revisions.map(|at| at.main).filter(|m| *m > highest)).collect();
-    later.sort_unstable();
-    let continued = |highest: i64, main: i64| if main == highest + 1 { main } else { highest };
-    later.into_iter().fold(highest, continued)
+    let in_leaves = positions.map(move |at| match database.verified.is_linked[at] {
+        true => (&pages.records[at], linked),
+        false => (&pages.records[at], Source::Unlinked),
+    });
+    in_leaves.chain(
+        pages
+            .fragments
+            .iter()
+            .map(|record| (record, Source::Fragment)),
+    )
 }
 
 /// The highest compaction that may have reached the files. The page that records it can be lost, so
-/// a gap inside a leaf and a request in a log count as well.
-fn compact_revision(inputs: &Inputs, views: &[View<'_>]) -> i64 {
-    let highest = highest_revision(inputs);
-    let lists = inputs.databases.iter().flat_map(|database| &database.lists);
-    let leaves = views.iter().flat_map(|view| &view.leaves);
-    let gaps = leaves.flat_map(|(_, records)| records.windows(2));
-    let gaps = gaps.filter(|pair| pair[1].revision.main > pair[0].revision.main + 1);
+/// a request in a log counts as well.
+fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
+    let logged = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
+    let highest = inputs.confirmed_revision().max(logged);
     let entries = inputs.logs.iter().flat_map(|log| &log.entries);
     let requested = entries.filter_map(|entry| match entry.request {
-        Request::Compact { revision } => Some(revision),
+        Request::Compact { revision } if revision <= highest => Some(revision),
         _ => None,
     });
-    (lists.map(|list| list.compact_revision))
-        .chain(gaps.map(|pair| pair[1].revision.main - 1))
-        .chain(requested)
-        .filter(|revision| *revision <= highest)
-        .fold(0, i64::max)
+    let stated = inputs.deciding().map(|db| db.verified.compact_revision);
+    stated.chain(requested).fold(0, i64::max)
 }

@@ -2,147 +2,236 @@
 
 //! Reads the files that a salvage works from, and checks that they belong together.
 
+use std::cmp::Reverse;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use etcd_files::format::{find_files, names_in, snapshot_database_index};
-use etcd_files::{CheckOptions, DbReport, InspectOptions, WalIdentity, check_file};
+use etcd_files::{CheckOptions, DbReport, FilesReport, InspectOptions, WalIdentity, check_file};
 
 use crate::Watch;
 use crate::bolt::Bolt;
-use crate::buckets::BucketList;
+use crate::database::{Database, Kind, LogEvidence};
 use crate::error::SalvageError;
 use crate::keys::Keys;
+use crate::lineage::contradict;
 use crate::log::Log;
-use crate::pages::{MAX_REVISION, Pages};
+use crate::memory::Memory;
+use crate::request::Request;
+use crate::roots::Verified;
+use crate::scan::scan;
+use crate::version::MinorVersion;
 
-pub(crate) struct Database {
-    /// Its position in [`Inputs::databases`].
-    pub position: u16,
-    pub path: PathBuf,
-    pub bolt: Bolt,
-    pub pages: Pages,
-    /// The newest first. A sound database has only that of its last transaction.
-    pub lists: Vec<BucketList>,
-    /// Its revision, if it passed the check of `kubectl etcd-health db`.
-    pub sound_revision: Option<i64>,
-}
+/// The bytes of a raft snapshot that are searched for the cluster version, which precedes the v2 keys.
+const RAFT_SNAPSHOT_BYTES: u64 = 1 << 20;
 
 #[derive(Default)]
 pub(crate) struct Inputs {
     pub databases: Vec<Database>,
     /// The most advanced first.
     pub logs: Vec<Log>,
+    /// The logs without a readable entry.
+    pub empty_logs: Vec<Log>,
+    /// The newest raft snapshot of each member, with its index.
+    pub raft_snapshots: Vec<(PathBuf, u64)>,
+    /// The members that wrote the logs.
+    pub owners: Vec<u64>,
     pub keys: Keys,
 }
 
 impl Inputs {
     pub fn read(paths: &[PathBuf], watch: Watch<'_>) -> Result<Self, SalvageError> {
-        let mut inputs = Self::default();
-        let mut owners: Vec<(&Path, WalIdentity)> = Vec::new();
-        let mut logs: Vec<(&Path, Log)> = Vec::new();
         let options = InspectOptions {
             check: CheckOptions::for_this_machine(),
             wal_dir: None,
         };
-        for path in paths {
-            let files = find_files(path, None)?;
-            let report = etcd_files::inspect(path, &options, watch)?;
-            let database = report.database.as_ref();
-            if !report.changed.is_empty() || database.is_some_and(|db| db.changed_while_read) {
-                return Err(SalvageError::InUse { path: path.clone() });
-            }
-            if let Some((path, report)) = files.database.as_ref().zip(database) {
-                inputs.add_database(path, report, watch)?;
-            }
-            if let Some(directory) = &files.snap_dir {
-                let names = names_in(directory)?.into_iter();
-                for name in names.filter(|name| snapshot_database_index(name).is_some()) {
-                    let path = directory.join(name);
-                    inputs.add_database(&path, &check_file(&path, options.check, watch)?, watch)?;
-                }
-            }
-            if let Some((directory, wal)) = files.wal_dir.as_ref().zip(report.wal.as_ref()) {
-                owners.extend(wal.identity.map(|identity| (path.as_path(), identity)));
-                let parts = Log::read_all(directory, &mut inputs.keys, watch)?;
-                logs.extend(parts.into_iter().map(|log| (path.as_path(), log)));
-            }
+        let reports = paths
+            .iter()
+            .map(|path| etcd_files::inspect(path, &options, watch));
+        let reports = reports.collect::<Result<Vec<_>, _>>()?;
+        let (mut inputs, mut memory) = (Self::default(), Memory::available());
+        let mut owners: Vec<(&Path, WalIdentity)> = Vec::new();
+        for (path, report) in paths.iter().zip(&reports) {
+            let identity = report.wal.as_ref().and_then(|wal| wal.identity);
+            owners.extend(identity.map(|identity| (path.as_path(), identity)));
+            let position = paths.iter().take_while(|other| *other != path).count();
+            let voter = identity.map_or(position as u64, |identity| identity.member_id);
+            inputs.add(path, report, voter, &mut memory, watch)?;
+        }
+        inputs.owners = owners.iter().map(|(_, owner)| owner.member_id).collect();
+        inputs.owners.sort_unstable();
+        inputs.owners.dedup();
+        inputs.empty_logs = inputs
+            .logs
+            .extract_if(.., |log| log.entries.is_empty())
+            .collect();
+        inputs
+            .logs
+            .sort_by_key(|log| Reverse((log.rank(), log.entries.len())));
+        let evidence = LogEvidence::of(&inputs.logs, &inputs.owners);
+        for database in &mut inputs.databases {
+            database.verify(&evidence, &inputs.keys);
         }
         inputs.check_cluster(&owners)?;
-        for (position, (first, a)) in logs.iter().enumerate() {
-            if let Some((second, _)) = logs[..position].iter().find(|(_, b)| contradict(a, b)) {
-                return Err(SalvageError::different(first, second));
+        Ok(inputs)
+    }
+
+    fn add(
+        &mut self,
+        path: &Path,
+        report: &FilesReport,
+        voter: u64,
+        memory: &mut Memory,
+        watch: Watch<'_>,
+    ) -> Result<(), SalvageError> {
+        let files = find_files(path, None)?;
+        if !report.changed.is_empty() || report.database.iter().any(|db| db.changed_while_read) {
+            return Err(SalvageError::InUse {
+                path: path.to_owned(),
+            });
+        }
+        if let Some((path, report)) = files.database.as_ref().zip(report.database.as_ref()) {
+            let kind = match &report.trailer {
+                Some(trailer) => Kind::Backup {
+                    is_intact: trailer.matches(),
+                },
+                None if files.snap_dir.is_some() => Kind::Member,
+                None => Kind::Single,
+            };
+            self.add_database(path, report, (kind, voter), memory, watch)?;
+        }
+        if let Some(directory) = &files.snap_dir {
+            for name in names_in(directory)? {
+                let path = directory.join(&name);
+                // A defragmentation writes `db.tmp.N`, and a snapshot from the leader arrives as `tmpN`.
+                let kind = match snapshot_database_index(&name) {
+                    _ if !path.is_file() => continue,
+                    Some(_) => Kind::Received,
+                    None if name.starts_with("tmp") => Kind::Received,
+                    None if name.starts_with("db.tmp") => Kind::Member,
+                    None => continue,
+                };
+                let report = check_file(&path, CheckOptions::for_this_machine(), watch)?;
+                self.add_database(&path, &report, (kind, voter), memory, watch)?;
             }
         }
-        inputs.logs = logs.into_iter().map(|(_, log)| log).collect();
-        (inputs.logs).sort_by_key(|log| std::cmp::Reverse((log.rank(), log.entries.len())));
-        Ok(inputs)
+        // The name of a raft snapshot states its index, even if its content is lost.
+        let snapshots = report.raft_snapshots.iter().filter_map(|snapshot| {
+            let (_, index) = snapshot.name.strip_suffix(".snap")?.split_once('-')?;
+            let file = files
+                .snap_dir
+                .as_ref()
+                .map_or_else(|| path.to_owned(), |snap| snap.join(&snapshot.name));
+            Some((file, u64::from_str_radix(index, 16).ok()?))
+        });
+        self.raft_snapshots
+            .extend(snapshots.max_by_key(|(_, index)| *index));
+        match (&files.wal_dir, &report.wal) {
+            (Some(directory), Some(wal)) => {
+                self.logs.extend(Log::read_all(
+                    directory,
+                    &wal.faults,
+                    &mut self.keys,
+                    memory,
+                    watch,
+                )?);
+            }
+            (None, Some(_)) => {
+                return Err(SalvageError::SingleSegment {
+                    path: path.to_owned(),
+                });
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn add_database(
         &mut self,
         path: &Path,
         report: &DbReport,
+        (kind, voter): (Kind, u64),
+        memory: &mut Memory,
         watch: Watch<'_>,
     ) -> Result<(), SalvageError> {
         let bolt = Bolt::open(path).map_err(SalvageError::reading(path))?;
-        let content = report.state.as_ref().and_then(|s| s.content.as_ref());
-        let sound_revision = content
-            .filter(|content| {
-                report.can_be_restored_from && content.current_revision < MAX_REVISION
-            })
-            .map(|content| content.current_revision);
         let position = u16::try_from(self.databases.len()).unwrap_or(u16::MAX);
-        let is_sound = sound_revision.is_some();
-        let pages = Pages::scan(&bolt, position, is_sound, &mut self.keys, watch);
-        let roots = match bolt.meta.filter(|_| is_sound) {
-            Some(meta) => &[meta.root.root][..],
-            None => &pages.bucket_lists,
-        };
-        let lists = roots
-            .iter()
-            .filter_map(|page| BucketList::read(&bolt, *page));
-        let mut lists: Vec<_> = lists.collect();
-        lists.sort_by_key(|list| std::cmp::Reverse(list.consistent_index));
         self.databases.push(Database {
-            position,
             path: path.to_owned(),
+            kind,
+            voter,
+            pages: scan(&bolt, position, &mut self.keys, memory, watch)?,
             bolt,
-            pages,
-            lists,
-            sound_revision,
+            is_sound: report.can_be_restored_from,
+            lists: Vec::new(),
+            verified: Verified::default(),
+            shares_indexes: false,
         });
         Ok(())
     }
 
     /// A database records no cluster id, but it lists the members whose logs have one.
     fn check_cluster(&self, owners: &[(&Path, WalIdentity)]) -> Result<(), SalvageError> {
+        for (position, a) in self.logs.iter().enumerate() {
+            if let Some(b) = self.logs[..position].iter().find(|b| contradict(a, b)) {
+                return Err(SalvageError::different(&a.directory, &b.directory));
+            }
+        }
         let Some((first, identity)) = owners.first() else {
             return Ok(());
         };
-        let mut others = owners.iter();
-        if let Some((other, _)) = others.find(|(_, o)| o.cluster_id != identity.cluster_id) {
+        if let Some((other, _)) = owners
+            .iter()
+            .find(|(_, o)| o.cluster_id != identity.cluster_id)
+        {
             return Err(SalvageError::different(first, other));
         }
-        for database in &self.databases {
-            let list = database.lists.first();
-            let ids = list.map(|list| list.small_buckets(&database.bolt).member_ids());
-            let ids = ids.unwrap_or_default();
-            let is_listed = |id: u64| ids.contains(&format!("{id:x}").into_bytes());
-            if !ids.is_empty() && !owners.iter().any(|(_, owner)| is_listed(owner.member_id)) {
-                return Err(SalvageError::different(first, &database.path));
-            }
+        match self
+            .databases
+            .iter()
+            .find(|db| db.lists_any(&self.owners) == Some(false))
+        {
+            Some(database) => Err(SalvageError::different(first, &database.path)),
+            None => Ok(()),
         }
-        Ok(())
     }
-}
 
-/// A leader writes only one entry for each index.
-fn contradict(a: &Log, b: &Log) -> bool {
-    a.indexed().any(|(index, own)| {
-        let position = b.count_until(index).and_then(|count| count.checked_sub(1));
-        let other = position.and_then(|position| b.entries.get(position));
-        other.is_some_and(|other| {
-            other.term == own.term && other.checksum != own.checksum && own.request.is_replayed()
+    /// The databases that can decide the result. One whose place in the logs' history is unknown
+    /// only fills gaps, unless no other has any record.
+    pub fn deciding(&self) -> impl Iterator<Item = &Database> + Clone {
+        let has_own = self
+            .databases
+            .iter()
+            .any(|db| db.shares_indexes && !db.pages.nodes.is_empty());
+        self.databases
+            .iter()
+            .filter(move |db| db.shares_indexes || !has_own)
+    }
+
+    /// The highest revision that a verified tree shows.
+    pub fn confirmed_revision(&self) -> i64 {
+        self.deciding()
+            .map(|db| db.verified.highest_revision)
+            .fold(1, i64::max)
+    }
+
+    /// The cluster version according to the log or a raft snapshot.
+    pub fn cluster_version(&self) -> Option<MinorVersion> {
+        let mut entries = self.logs.iter().flat_map(|log| log.entries.iter().rev());
+        let logged = entries.find_map(|entry| match entry.request {
+            Request::ClusterVersion(version) => Some(version),
+            _ => None,
+        });
+        logged.or_else(|| {
+            let (path, _) = self.raft_snapshots.iter().max_by_key(|(_, index)| index)?;
+            let mut bytes = Vec::new();
+            File::open(path)
+                .ok()?
+                .take(RAFT_SNAPSHOT_BYTES)
+                .read_to_end(&mut bytes)
+                .ok()?;
+            MinorVersion::in_raft_snapshot(&bytes)
         })
-    })
+    }
 }

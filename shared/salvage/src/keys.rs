@@ -2,6 +2,9 @@
 
 //! Compact names for keys and values, so that no value is held in memory.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
+
 use indexmap::IndexSet;
 
 /// The number of a key in [`Keys`].
@@ -25,16 +28,16 @@ impl LeaseId {
 /// What a put stores, in a form that can be compared between a record and a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Content {
-    checksum: u32,
-    bytes: u32,
+    digest: u64,
     pub lease: LeaseId,
 }
 
 impl Content {
     pub fn of(value: &[u8], lease: i64) -> Self {
+        // The hash has a random key, because clients can choose values with the same checksum.
+        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         Self {
-            checksum: crc32c::crc32c(value),
-            bytes: value.len() as u32,
+            digest: HASHER.hash_one(value),
             lease: LeaseId(lease),
         }
     }
@@ -42,27 +45,35 @@ impl Content {
 
 /// Every key that a record or a request names.
 #[derive(Default)]
-pub(crate) struct Keys(IndexSet<Box<[u8]>>);
+pub(crate) struct Keys {
+    names: IndexSet<Box<[u8]>>,
+    /// The total length of the names.
+    pub name_bytes: u64,
+}
 
 impl Keys {
     pub fn add(&mut self, key: &[u8]) -> KeyId {
-        self.find(key)
-            .unwrap_or_else(|| KeyId(self.0.insert_full(key.into()).0 as u32))
+        self.find(key).unwrap_or_else(|| {
+            self.name_bytes += key.len() as u64;
+            KeyId(self.names.insert_full(key.into()).0 as u32)
+        })
     }
 
     pub fn find(&self, key: &[u8]) -> Option<KeyId> {
-        Some(KeyId(self.0.get_index_of(key)? as u32))
+        Some(KeyId(self.names.get_index_of(key)? as u32))
     }
 
     pub fn name(&self, key: KeyId) -> &[u8] {
-        self.0.get_index(key.position()).map_or(&[], |name| name)
+        self.names
+            .get_index(key.position())
+            .map_or(&[], |name| name)
     }
 
     pub fn ids(&self) -> impl Iterator<Item = KeyId> + use<> {
-        (0..self.0.len() as u32).map(KeyId)
+        (0..self.names.len() as u32).map(KeyId)
     }
 
     pub fn count(&self) -> usize {
-        self.0.len()
+        self.names.len()
     }
 }

@@ -5,12 +5,14 @@
 //! A [`Salvage`] searches every page of every database for records, and chooses a base: the keys at
 //! one revision, and the log entry that wrote that revision. Real etcd replays the rest of the log
 //! on that base, and the result is compared with the records that were found. The input files are
-//! only read. `docs/guides/salvage.md` describes what a result may claim.
+//! only read. `docs/reference/salvage.md` describes the evidence that each record needs.
 
 mod anchors;
+mod auth;
 mod bolt;
 mod buckets;
 mod copies;
+mod database;
 mod error;
 mod finish;
 mod fragments;
@@ -18,12 +20,20 @@ mod guess;
 mod history;
 mod input;
 mod keys;
+mod leases;
+mod lineage;
 mod log;
+mod memory;
+mod newest;
+mod omissions;
 mod overflow;
 mod pages;
 mod plan;
 mod request;
+mod review;
+mod roots;
 mod salvage;
+mod scan;
 mod settle;
 mod snapshot;
 mod stage;
@@ -31,12 +41,14 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod version;
 
 pub use error::SalvageError;
-pub use salvage::{Replay, Salvage};
+pub use salvage::{HASHES_PASSWORDS, Options, Replay, Salvage};
 pub use snapshot::write_bumped;
 pub use stage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE, STAGED_LOG, is_replayed};
-pub use summary::{Case, ResourceKeys, Summary};
+pub use summary::{Case, Omission, ResourceKeys, Summary, unconfirmed_file};
+pub use version::MinorVersion;
 
 /// Receives the progress of a long operation.
 pub type Watch<'a> = &'a (dyn Fn(etcd_files::Progress) + Sync);

@@ -8,12 +8,15 @@ use std::path::{Path, PathBuf};
 use etcd_files::format::{
     Frame, FullEntry, RecordKind, SnapshotRecord, State, Window, frame_at, names_in,
 };
-use etcd_files::{BOOTSTRAP_TERM, FileSource, Part, Progress, Source as _, segment_name};
+use etcd_files::{
+    BOOTSTRAP_TERM, FileFault, FileFaultKind, FileSource, Part, Progress, Source as _, segment_name,
+};
 use prost::Message as _;
 
 use crate::Watch;
 use crate::error::SalvageError;
 use crate::keys::Keys;
+use crate::memory::{Memory, WRITE_BYTES};
 use crate::request::Request;
 
 /// No log gets this far, so a higher index is garbage.
@@ -23,6 +26,8 @@ pub(crate) struct Entry {
     pub term: u64,
     pub checksum: u32,
     pub request: Request,
+    /// The revision of the authentication data that the sender had, or 0 without a user.
+    pub auth_revision: u64,
     /// The position of its file in [`Log::segments`], and its offset there.
     segment: usize,
     offset: u64,
@@ -34,8 +39,13 @@ pub(crate) struct Log {
     /// The index before the first entry.
     pub offset: u64,
     pub entries: Vec<Entry>,
-    /// Whether it holds every write that the cluster ever made.
-    pub has_full_history: bool,
+    pub directory: PathBuf,
+    /// Whether `snapshot restore` created it. That shows only until the first segment is purged.
+    pub is_restored: bool,
+    /// The highest index that its member knew to be committed.
+    pub commit: u64,
+    /// Whether damaged records follow its last entry, and no readable entry follows them.
+    pub has_unreadable_end: bool,
     segments: Vec<PathBuf>,
 }
 
@@ -43,7 +53,9 @@ impl Log {
     /// The parts of the log in `directory`.
     pub fn read_all(
         directory: &Path,
+        faults: &[FileFault],
         keys: &mut Keys,
+        memory: &mut Memory,
         watch: Watch<'_>,
     ) -> Result<Vec<Self>, SalvageError> {
         let mut names = names_in(directory)?;
@@ -62,14 +74,27 @@ impl Log {
                 part: Part::Log,
                 bytes: file.len(),
             });
-            reader.segment(position, &file);
+            reader.segment(position, &file, memory)?;
             watch(Progress::Bytes(file.len()));
         }
         let mut parts = reader.parts;
         parts.retain(|part| !part.entries.is_empty());
+        if parts.is_empty() && !segments.is_empty() {
+            parts.push(Self::default());
+        }
+        if let Some(last) = parts.last_mut() {
+            let end = last
+                .entries
+                .last()
+                .map(|entry| (&names[entry.segment], entry.offset));
+            let mut faults = faults.iter().filter(|fault| hides_entries(fault));
+            last.has_unreadable_end = faults
+                .any(|fault| reader.has_skipped || fault.file.as_ref().zip(fault.offset) > end);
+        }
         for part in &mut parts {
             part.segments.clone_from(&segments);
-            part.has_full_history = part.offset == 0 && !reader.is_restored;
+            directory.clone_into(&mut part.directory);
+            (part.is_restored, part.commit) = (reader.is_restored, reader.commit);
         }
         Ok(parts)
     }
@@ -91,6 +116,15 @@ impl Log {
         (count <= self.entries.len()).then_some(count)
     }
 
+    pub fn entry(&self, index: u64) -> Option<&Entry> {
+        self.entries.get(self.count_until(index)?.checked_sub(1)?)
+    }
+
+    /// The entries after `index`.
+    pub fn after(&self, index: u64) -> &[Entry] {
+        &self.entries[(index.clamp(self.offset, self.end()) - self.offset) as usize..]
+    }
+
     pub fn indexed(&self) -> impl Iterator<Item = (u64, &Entry)> {
         (self.offset + 1..).zip(&self.entries)
     }
@@ -107,6 +141,22 @@ impl Log {
     }
 }
 
+/// A torn last record is normal after a power cut, and etcd had not acknowledged it.
+fn hides_entries(fault: &FileFault) -> bool {
+    use FileFaultKind::{
+        BrokenLength, RecordBroken, RecordCrc, RecordTooLong, RecordsBehindEnd, Unreadable,
+    };
+    matches!(
+        fault.kind,
+        BrokenLength { .. }
+            | RecordBroken { .. }
+            | RecordCrc { .. }
+            | RecordTooLong { .. }
+            | RecordsBehindEnd { .. }
+            | Unreadable { .. }
+    )
+}
+
 struct Reader<'a> {
     parts: Vec<Log>,
     commit: u64,
@@ -117,24 +167,33 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn segment(&mut self, segment: usize, file: &FileSource) {
+    fn segment(
+        &mut self,
+        segment: usize,
+        file: &FileSource,
+        memory: &mut Memory,
+    ) -> Result<(), SalvageError> {
         let mut window = Window::new(file);
         let (mut offset, mut crc) = (0, 0);
         loop {
             let (record, next) = match frame_at(&mut window, offset) {
                 Frame::Record(record, next) => (record, next),
-                Frame::End => return,
-                _ => break self.has_skipped = true,
+                Frame::End => return Ok(()),
+                _ => {
+                    self.has_skipped = true;
+                    return Ok(());
+                }
             };
             // Each record stores the running checksum, so the next one can be checked on its own.
             let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
             let data = record.data();
+            let mut writes = 0;
             let taken = match record.known_kind() {
                 Some(RecordKind::Crc) => Some(()),
                 _ if !is_intact => None,
                 Some(RecordKind::Entry) => (FullEntry::decode(data).ok())
                     .filter(|entry| (1..MAX_INDEX).contains(&entry.index))
-                    .map(|entry| self.entry(&entry, segment, offset)),
+                    .map(|entry| writes = self.entry(&entry, segment, offset)),
                 Some(RecordKind::State) => (State::decode(data).ok())
                     .map(|state| self.commit = self.commit.max(state.commit)),
                 Some(RecordKind::Snapshot) => {
@@ -143,12 +202,14 @@ impl Reader<'_> {
                 Some(RecordKind::Metadata) => Some(()),
                 None => None,
             };
+            memory.reserve(writes * WRITE_BYTES, self.keys)?;
             self.has_skipped |= taken.is_none();
             (offset, crc) = (next, record.crc);
         }
     }
 
-    fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) {
+    /// Returns the number of its writes, or 1 if it has none.
+    fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         // A new leader overwrites entries that were never committed.
         self.truncate(entry.index - 1);
         let last_term = self.parts.last().map(|part| part.rank().0);
@@ -162,29 +223,34 @@ impl Reader<'_> {
                 ..Log::default()
             });
         }
+        let (request, auth_revision) = Request::of(entry, self.keys);
+        let writes = request.writes().len().max(1);
         let entry = Entry {
             term: entry.term,
             checksum: crc32c::crc32c(&entry.data),
-            request: Request::of(entry, self.keys),
+            request,
+            auth_revision,
             segment,
             offset,
         };
         if let Some(part) = self.parts.last_mut() {
             part.entries.push(entry);
         }
+        writes
     }
 
     /// A snapshot from a leader replaces the entries that were not committed.
     fn snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
-        let own = self.parts.last().and_then(|part| {
-            let position = part.count_until(snapshot.index)?.checked_sub(1)?;
-            part.entries.get(position)
-        });
+        let own = self
+            .parts
+            .last()
+            .and_then(|part| part.entry(snapshot.index));
         if snapshot.index > self.commit && own.is_none_or(|entry| entry.term != snapshot.term) {
             self.truncate(self.commit);
         }
+        self.commit = self.commit.max(snapshot.index);
     }
 
     /// Drops the entries after `index`.

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use etcd_files::format::LeafElement;
+use etcd_files::format::{PageHeader, PageKind, is_blank};
 
 use crate::fragments::Fragment;
 
@@ -14,8 +14,23 @@ const TRAILING_ZEROS: usize = 2;
 /// This many zeros in a record can be the padding of another leaf.
 const MIN_PADDING: usize = 32;
 
-pub(crate) fn is_blank(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
+/// The strongest sign that a copy of a record is damaged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Flaw {
+    None,
+    /// The value holds zeros or a record. So does a tar file or an etcd snapshot.
+    Possible,
+    /// The value holds a page with its own number, or zeros that match page boundaries exactly.
+    /// That does not happen by chance, but a client can write such a value on purpose.
+    Likely,
+    /// The record cannot be decoded, or does not end where the next one begins.
+    Certain,
+}
+
+/// The header at the start of `bytes`, if it is that of `page`.
+pub(crate) fn own_header(bytes: &[u8], page: u64) -> Option<PageHeader> {
+    PageHeader::parse(bytes)
+        .filter(|header| header.id == page && header.kind() != PageKind::Unknown)
 }
 
 fn has_padding(bytes: &[u8]) -> bool {
@@ -24,39 +39,42 @@ fn has_padding(bytes: &[u8]) -> bool {
         .is_some_and(|end| is_blank(end))
 }
 
-/// The bytes of a leaf before its first overflow page that is blank or ends another leaf.
-pub(crate) fn intact_bytes(bytes: &[u8], count: u16, page_bytes: usize) -> usize {
-    let blank = bytes.chunks(page_bytes).skip(1).position(is_blank);
-    let blank = blank.map(|blank| (blank + 1) * page_bytes + TRAILING_ZEROS);
-    let last = count.checked_sub(1);
-    let last = last.and_then(|at| LeafElement::parse(bytes, at));
-    let end = last.and_then(|last| usize::try_from(last.end()).ok());
-    let end = end.filter(|end| *end > page_bytes);
-    let foreign = end.filter(|end| ends_leaf(bytes, *end, page_bytes) == Some(false));
-    let foreign = foreign.map(|end| (end - 1) / page_bytes * page_bytes);
-    (blank.into_iter().chain(foreign)).fold(bytes.len(), usize::min)
+/// Whether only zeros lie between `end` and the end of its page, as after the last record of a leaf.
+pub(crate) fn ends_leaf(bytes: &[u8], end: usize, page_bytes: usize) -> bool {
+    let page_end = end.next_multiple_of(page_bytes).min(bytes.len());
+    bytes.get(end..page_end).is_some_and(is_blank)
 }
 
-/// Whether a leaf can end at `end`. bbolt fills the rest of the last page with zeros, and those of
-/// another leaf begin elsewhere.
-pub(crate) fn ends_leaf(bytes: &[u8], end: usize, page_bytes: usize) -> Option<bool> {
-    let start = end.checked_sub(1)? / page_bytes * page_bytes;
-    let page = bytes.get(start..)?.get(..page_bytes)?;
-    let (used, rest) = page.split_at(end - start);
-    Some(!has_padding(used) && is_blank(rest))
-}
-
-/// Whether a page that lies entirely inside `record` looks like part of another leaf. It then holds
-/// a record, or zeros that stop exactly where the page does.
-pub(crate) fn has_foreign_page(bytes: &[u8], record: Range<usize>, page_bytes: usize) -> bool {
-    let mut pages = record.start.div_ceil(page_bytes)..record.end.saturating_sub(1) / page_bytes;
-    pages.any(|page| {
-        let range = page * page_bytes..(page + 1) * page_bytes;
-        // Both signs need a zero, and this search is much faster than that for a record.
-        let content = bytes.get(range.clone()).filter(|page| page.contains(&0));
-        content.is_some_and(|content| {
-            (has_padding(content) && bytes.get(range.end) != Some(&0))
-                || Fragment::find(bytes, range).is_some()
-        })
-    })
+/// Examines the pages that begin inside `record`. `bytes` begin with `first_page`.
+pub(crate) fn flaw_of(
+    bytes: &[u8],
+    first_page: u64,
+    record: Range<usize>,
+    page_bytes: usize,
+) -> Flaw {
+    let starts = (record.start.next_multiple_of(page_bytes)..record.end).step_by(page_bytes);
+    let flaws = starts.map(|start| {
+        let end = record.end.min(start + page_bytes);
+        let content = &bytes[start..end];
+        // Every sign needs a zero, and this search is much faster than that for a record.
+        if content.len() <= TRAILING_ZEROS || !content.contains(&0) {
+            return Flaw::None;
+        }
+        let is_zeroed = is_blank(content);
+        let is_aligned = is_zeroed && bytes[..start].last() != Some(&0) && {
+            let zeros = bytes[start..record.end].iter().position(|byte| *byte != 0);
+            zeros.map_or(content.len() >= MIN_PADDING, |zeros| {
+                zeros % page_bytes == 0
+            })
+        };
+        let ends_like_leaf = has_padding(content) && (end == record.end || bytes[end] != 0);
+        if is_aligned || own_header(content, first_page + (start / page_bytes) as u64).is_some() {
+            Flaw::Likely
+        } else if is_zeroed || ends_like_leaf || Fragment::find(bytes, start..end).is_some() {
+            Flaw::Possible
+        } else {
+            Flaw::None
+        }
+    });
+    flaws.fold(Flaw::None, Flaw::max)
 }

@@ -5,71 +5,100 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use etcd_files::format::Revision;
+
 use crate::anchors::Anchor;
-use crate::buckets::SmallBuckets;
+use crate::auth::{self, AuthState};
+use crate::buckets::{BucketList, SmallBuckets, Trust};
+use crate::copies::{Dispute, Source};
+use crate::database::Database;
 use crate::error::SalvageError;
 use crate::history::History;
-use crate::input::{Database, Inputs};
-use crate::keys::LeaseId;
+use crate::input::Inputs;
+use crate::keys::{KeyId, LeaseId};
+use crate::leases::leases;
 use crate::log::{Entry, Log};
+use crate::pages::Record;
 use crate::request::Request;
 use crate::salvage::Replay;
-use crate::settle::{Basis, Settled, leases, settle};
+use crate::settle::{Basis, Settled, settle};
 
 /// Records beyond the end of a log cannot be verified, and are dropped. If there are more than
 /// this, the log is dropped instead.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
+/// The bases that are tried in one log, each with other authentication data.
+const MAX_BASES: usize = 32;
 
 #[derive(Default)]
 pub(crate) struct Plan {
     /// The revision of the base.
     pub revision: i64,
-    /// The last entry that the base contains.
+    /// The last entry that the base is known to contain.
     pub applied_index: u64,
     /// The position in [`Inputs::logs`] of the log that continues the base.
     pub log: Option<usize>,
     pub keys: Settled,
     pub leases: BTreeMap<LeaseId, i64>,
     pub buckets: SmallBuckets,
+    pub auth: AuthState,
+    /// An index at which authentication was off, or 0.
+    pub auth_off_at: u64,
     pub is_complete: bool,
+    /// The position of the backup that is assumed to be the one from which the cluster was restored.
+    pub assumed_backup: Option<usize>,
+    /// The confirmed records after the base, which the replay must reproduce.
+    pub later_records: Vec<(Revision, KeyId)>,
+    /// The newest record that the pages show.
+    pub last_shown: Option<Record>,
 }
 
 pub(crate) struct Planner<'a> {
     pub inputs: &'a Inputs,
-    pub highest_revision: i64,
     pub replay: Replay,
 }
 
-/// A moment in the history that can be the base.
-struct Start {
-    revision: i64,
-    applied_index: u64,
-    log: Option<usize>,
-    buckets: SmallBuckets,
-    is_complete: bool,
+fn writes(entries: &[Entry]) -> i64 {
+    entries
+        .iter()
+        .filter(|entry| entry.request.changes_keys())
+        .count() as i64
 }
 
 impl Planner<'_> {
-    /// A sound database that the best log continues is preferred to anything that is pieced together.
+    /// A whole tree that the best log continues is preferred to anything that is pieced together.
     pub fn best(&self) -> Result<Plan, SalvageError> {
-        let databases = self.inputs.databases.iter();
-        let mut sound: Vec<_> = databases.filter(|db| db.sound_revision.is_some()).collect();
-        sound.sort_by_key(|database| Reverse(database.sound_revision));
-        for database in sound {
-            if let Some(plan) = self.on_sound(database)?.filter(|plan| plan.is_complete) {
+        let is_final = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::At(_));
+        for database in self
+            .newest_first()
+            .filter(|db| db.is_sound || db.verified.tree.is_whole())
+        {
+            if let Some(plan) = self.on_last_commit(database)?.filter(is_final) {
                 return Ok(plan);
             }
         }
-        match (self.on_pages(false), self.on_nothing()) {
-            (Ok(plan), _) if plan.is_complete && self.is_up_to_date(&plan) => Ok(plan),
-            (Err(error @ SalvageError::DifferentClusters { .. }), _) => Err(error),
-            (plan, replayed) => replayed.map_or(plan, Ok),
-        }
+        let plan = match self.on_pages(false) {
+            Ok(plan)
+                if is_final(&plan) && self.best_logs().any(|(log, _)| plan.log == Some(log)) =>
+            {
+                return Ok(plan);
+            }
+            Err(error @ SalvageError::DifferentClusters { .. }) => return Err(error),
+            plan => plan,
+        };
+        let is_placed = plan
+            .as_ref()
+            .is_ok_and(|plan| plan.log.is_some() && plan.auth != AuthState::Lost);
+        self.on_whole_log(is_placed)?.map_or(plan, Ok)
     }
 
-    fn is_up_to_date(&self, plan: &Plan) -> bool {
-        let best = self.inputs.logs.first().map(Log::rank);
-        plan.log.map(|log| self.inputs.logs[log].rank()) == best
+    /// Revisions order the databases, because a restore keeps them.
+    fn newest_first(&self) -> impl Iterator<Item = &Database> {
+        let mut databases: Vec<_> = self.inputs.deciding().collect();
+        databases.sort_by_key(|db| {
+            let index = db.lists.first().map(|list| list.consistent_index);
+            Reverse((db.verified.highest_revision, !db.is_backup(), index))
+        });
+        databases.into_iter()
     }
 
     /// The logs that end where the most advanced one does.
@@ -81,162 +110,302 @@ impl Planner<'_> {
 
     /// Whether `entries` can lead from `revision` close enough to the highest one.
     fn reaches(&self, revision: i64, entries: &[Entry]) -> bool {
-        let writes = entries.iter().filter(|e| e.request.changes_keys()).count();
-        revision + writes as i64 + MAX_DROPPED_REVISIONS >= self.highest_revision
+        revision + writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
-    fn on_sound(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
-        let Some((revision, list)) = database.sound_revision.zip(database.lists.first()) else {
-            return Ok(None);
-        };
-        let (applied_index, buckets) = (list.consistent_index, list.small_buckets(&database.bolt));
-        let log = self.best_logs().find(|(_, log)| {
-            let applied = log.count_until(applied_index);
-            applied.is_some_and(|applied| self.reaches(revision, &log.entries[applied..]))
-        });
-        let is_ahead = self.best_logs().all(|(_, log)| log.end() < applied_index);
-        let is_usable = match log {
-            Some(_) if self.replay == Replay::Possible => true,
-            _ => (log.is_some() || is_ahead) && revision >= self.highest_revision,
-        };
-        if !is_usable || !buckets.has_auth_data() {
+    /// Takes the last commit of one database as the base.
+    fn on_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
+        if !database.shares_indexes || database.last_lists().next().is_none() {
             return Ok(None);
         }
-        let history = History::of_sound(database, log.map(|(_, log)| log))?;
-        // A disk can lose the page with the index, and keep the later records.
-        let applied = log.and_then(|(_, log)| log.count_until(applied_index));
-        let last = history.anchors.last().map(|anchor| anchor.entry);
-        let start = Start {
-            revision,
-            applied_index,
-            log: log.map(|(position, _)| position),
-            buckets,
-            is_complete: history.complete_until() >= Some(revision)
-                && last.is_none_or(|last| Some(last) < applied),
-        };
-        Ok(Some(self.plan(&history, start)))
+        let history = History::of(self.inputs, Some(database), self.inputs.logs.first())?;
+        let start = database
+            .last_lists()
+            .find_map(|list| self.start_at(&history, list));
+        Ok(start.map(|start| self.plan(&history, start)))
     }
 
-    /// A log that reaches back to the first write needs no database.
-    fn on_nothing(&self) -> Option<Plan> {
-        let mut logs = self.best_logs().filter(|_| self.replay == Replay::Possible);
-        let (log, _) =
-            logs.find(|(_, log)| log.has_full_history && self.reaches(1, &log.entries))?;
-        Some(Plan {
+    /// The index in `list` has no checksum and can be from another commit, so the log must confirm it.
+    fn start_at(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
+        let (database, index) = (history.primary, list.consistent_index);
+        let revision = database.revision();
+        let is_newest = revision >= self.inputs.confirmed_revision();
+        let mut start = Plan {
+            revision,
+            applied_index: index,
+            is_complete: history.complete_until() >= Some(revision),
+            ..Plan::default()
+        };
+        let mut stored = auth::newest(self.inputs, database);
+        if let Some(log) = self.inputs.logs.first() {
+            let applied = log.count_until(index.min(log.end()))?;
+            let can_replay = self.replay == Replay::Possible;
+            if !(is_newest
+                || (can_replay && index <= log.end() && self.reaches(revision, log.after(index))))
+            {
+                return None;
+            }
+            let anchors = &history.timeline.anchors;
+            let (before, after) =
+                anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
+            if after.first().is_some_and(|next| next.entry < applied) {
+                return None;
+            }
+            if let Some(anchor) = before.last() {
+                let (logged, stored) = (
+                    writes(log.entries.get(anchor.entry + 1..applied)?),
+                    revision - anchor.revision,
+                );
+                let [first, end] = [anchor.revision, revision]
+                    .map(|main| history.position(Revision::first_of(main + 1)));
+                let has_unlogged_put = history.found[first..end].iter().any(|found| {
+                    found.is_confirmed()
+                        && !found.record.revision.is_tombstone
+                        && !history.timeline.may_put(found.record)
+                });
+                if logged < stored || has_unlogged_put {
+                    // Only a database that is ahead of the log can have records that the log lacks.
+                    (index > log.end()).then_some(())?;
+                } else if logged > stored {
+                    // Some of these requests failed, or their records are lost. A replay shows which.
+                    let earlier = self.start_on(history, 0, *anchor);
+                    if can_replay
+                        && anchor.revision >= history.compact_revision
+                        && earlier.auth != AuthState::Lost
+                    {
+                        return Some(Plan {
+                            is_complete: start.is_complete,
+                            ..earlier
+                        });
+                    }
+                    (index <= log.end() && (database.is_sound || database.bolt.meta.is_none()))
+                        .then_some(())?;
+                }
+            }
+            if index <= log.end() {
+                start.log = Some(0);
+                stored = auth::at(self.inputs, log, anchors, applied..=applied)
+                    .map(|(_, buckets)| (index, buckets));
+            }
+        } else if !is_newest {
+            return None;
+        }
+        start.auth = match &stored {
+            Some((at, _)) if *at >= index => AuthState::At(index),
+            Some(_) => AuthState::Outdated,
+            None => AuthState::Lost,
+        };
+        start.buckets = list
+            .small_buckets(&database.bolt)
+            .with_auth_data_of(&stored.unwrap_or_default().1);
+        Some(start)
+    }
+
+    /// A log that reaches back to the first write needs no database. After a restore, it needs the
+    /// restored backup, which is assumed only if the pages are not `is_placed` in the log.
+    fn on_whole_log(&self, is_placed: bool) -> Result<Option<Plan>, SalvageError> {
+        let whole = self
+            .best_logs()
+            .find(|(_, log)| log.offset == 0 && self.replay == Replay::Possible);
+        let Some((position, log)) = whole else {
+            return Ok(None);
+        };
+        let mut start = Plan {
             revision: 1,
-            log: Some(log),
+            log: Some(position),
+            auth: AuthState::At(0),
             is_complete: true,
             ..Plan::default()
-        })
+        };
+        if !log.is_restored {
+            if let Ok(history) = History::of(self.inputs, None, Some(log)) {
+                self.add_evidence(&history, &mut start);
+            }
+            return Ok(self.reaches(1, &log.entries).then_some(start));
+        }
+        let backups = self.inputs.databases.iter().enumerate();
+        let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !is_placed);
+        let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
+            return Ok(None);
+        };
+        let Some((_, buckets)) = auth::newest(self.inputs, database) else {
+            return Ok(None);
+        };
+        let start = Plan {
+            revision: database.revision(),
+            buckets,
+            assumed_backup: Some(backup),
+            ..start
+        };
+        let plan = self.plan(&History::of(self.inputs, Some(database), Some(log))?, start);
+        Ok(Some(Plan {
+            is_complete: false,
+            ..plan
+        }))
     }
 
     /// `is_retry` chooses the newest base instead of the newest complete one. A shorter replay has
     /// fewer comparisons that a lost key can fail.
     pub fn on_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (position, log) in self.inputs.logs.iter().enumerate() {
-            let history = History::of_all(self.inputs, Some(log))?;
-            let mut usable = history.anchors.iter().rev().filter(|anchor| {
+            let history = History::of(self.inputs, None, Some(log))?;
+            let usable = history.timeline.anchors.iter().rev().filter(|anchor| {
                 anchor.revision >= history.compact_revision && history.is_whole(anchor.revision)
             });
             let end = history.complete_until().filter(|_| !is_retry);
-            let exact = usable.clone().find(|anchor| Some(anchor.revision) <= end);
-            let anchor = exact.or_else(|| usable.next());
-            let anchor = anchor.filter(|a| self.reaches(a.revision, &log.entries[a.entry + 1..]));
-            if let Some(anchor) = anchor {
-                let (applied, buckets) = self.buckets_at(log, *anchor)?;
-                let start = Start {
-                    revision: anchor.revision,
-                    applied_index: log.offset + applied as u64,
-                    log: Some(position),
-                    buckets,
-                    is_complete: exact.is_some(),
-                };
-                return Ok(self.plan(&history, start));
+            let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
+            // If the authentication data of one base is lost, that from before or after a change can exist.
+            let mut tried = 0..0;
+            let anchors = exact.chain(usable).filter(|anchor| {
+                !tried.contains(&anchor.entry) && {
+                    tried = auth::unchanged_around(&log.entries, anchor.entry);
+                    self.reaches(anchor.revision, &log.entries[anchor.entry + 1..])
+                }
+            });
+            let starts = anchors
+                .take(MAX_BASES)
+                .map(|anchor| self.start_on(&history, position, *anchor));
+            if let Some(start) = starts.min_by_key(|start| start.auth == AuthState::Lost) {
+                let is_complete = Some(start.revision) <= end;
+                return Ok(self.plan(
+                    &history,
+                    Plan {
+                        is_complete,
+                        ..start
+                    },
+                ));
             }
         }
-        let history = History::of_all(self.inputs, None)?;
-        if history.found.is_empty() {
-            return Err(SalvageError::NoRecords);
-        }
-        let newest = self.lists().next().map(|(index, _)| index);
-        let mut lists = self.lists().filter(|(index, _)| Some(*index) == newest);
-        let list = lists.find(|(_, buckets)| buckets.has_auth_data());
-        let (applied_index, buckets) = list.ok_or(SalvageError::AuthUnreadable)?;
-        let start = Start {
-            revision: self.highest_revision,
-            applied_index,
-            log: None,
-            buckets,
-            is_complete: !is_retry && history.complete_until() >= Some(self.highest_revision),
-        };
-        Ok(self.plan(&history, start))
+        let newest = self.newest_first().next().ok_or(SalvageError::NoRecords)?;
+        self.on_last_commit(newest)?
+            .map_or_else(|| self.without_log(), Ok)
     }
 
-    /// Every version of the small buckets with its consistent index, the newest first.
-    fn lists(&self) -> impl Iterator<Item = (u64, SmallBuckets)> {
-        let databases = self.inputs.databases.iter();
-        let lists = databases.flat_map(|db| db.lists.iter().map(move |list| (db, list)));
-        let mut lists: Vec<_> = lists.collect();
-        lists.sort_by_key(|(_, list)| Reverse(list.consistent_index));
-        let lists = lists.into_iter();
-        lists.map(|(db, list)| (list.consistent_index, list.small_buckets(&db.bolt)))
-    }
-
-    /// Finds a version of the small buckets whose authentication data is that of the base, because
-    /// the log does not change it in between. Returns it with the number of entries in the base.
-    fn buckets_at(&self, log: &Log, anchor: Anchor) -> Result<(usize, SmallBuckets), SalvageError> {
-        let first = anchor.entry + 1;
+    /// Takes the state after the entry of `anchor` as the base.
+    fn start_on(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
+        let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
         let keeps_revision = |entry: &&Entry| {
-            !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm)
+            !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
         let last = first
             + log.entries[first..]
                 .iter()
                 .take_while(keeps_revision)
                 .count();
-        let fitting = self.lists().find_map(|(index, buckets)| {
-            let stored = log.count_until(index.min(log.end()))?;
-            let applied = stored.clamp(first, last);
-            let mut between = log.entries[stored.min(applied)..stored.max(applied)].iter();
-            let is_current = !between.any(|entry| matches!(entry.request, Request::Auth));
-            (is_current && buckets.has_auth_data()).then_some((applied, buckets))
-        });
-        let (applied, mut buckets) = fitting.ok_or(SalvageError::AuthUnreadable)?;
+        let stored = auth::at(self.inputs, log, &history.timeline.anchors, first..=last);
+        let applied_index = log.offset + stored.as_ref().map_or(first, |stored| stored.0) as u64;
+        let auth = stored
+            .as_ref()
+            .map_or(AuthState::Lost, |_| AuthState::At(applied_index));
+        let mut buckets = stored.map(|stored| stored.1).unwrap_or_default();
         // The anchor is a put, which an alarm would have rejected.
         buckets.clear_alarms();
-        Ok((applied, buckets))
+        Plan {
+            revision: anchor.revision,
+            applied_index,
+            log: Some(position),
+            buckets,
+            auth,
+            ..Plan::default()
+        }
     }
 
-    fn plan(&self, history: &History<'_>, start: Start) -> Plan {
-        let log = start.log.map(|log| &self.inputs.logs[log]);
-        let applied = log.and_then(|log| log.count_until(start.applied_index));
+    /// Nothing shows where these records end, or which entry follows them.
+    fn without_log(&self) -> Result<Plan, SalvageError> {
+        let log = self.inputs.logs.first();
+        let history = History::of(self.inputs, None, log)?;
+        let mut in_leaves = history
+            .found
+            .iter()
+            .filter(|found| found.source > Source::Fragment);
+        let last = in_leaves
+            .rfind(|found| !found.record.revision.is_tombstone)
+            .ok_or(SalvageError::NoRecords)?;
+        let confirmed = self.inputs.confirmed_revision();
+        // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
+        let known = match self
+            .inputs
+            .deciding()
+            .any(|db| db.lists.is_empty() && !db.pages.nodes.is_empty())
+        {
+            true => confirmed.max(last.record.revision.main),
+            false => confirmed,
+        };
+        let stored = self
+            .newest_first()
+            .find_map(|db| Some((db, auth::newest(self.inputs, db)?)));
+        let anchor = log.zip(history.timeline.anchors.last());
+        let start = Plan {
+            revision: history
+                .last_shown(known)
+                .map_or(known, |last| last.record.revision.main),
+            applied_index: anchor.map_or(0, |(log, anchor)| log.offset + anchor.entry as u64 + 1),
+            auth: match &stored {
+                Some((db, (index, _)))
+                    if db.shares_indexes
+                        && (log.is_some()
+                            || (db.lists[0].trust == Trust::Current && !db.is_backup())) =>
+                {
+                    AuthState::At(*index)
+                }
+                Some(_) => AuthState::Outdated,
+                None => AuthState::Lost,
+            },
+            buckets: stored.map(|(_, (_, buckets))| buckets).unwrap_or_default(),
+            ..Plan::default()
+        };
+        Ok(self.plan(&history, start))
+    }
+
+    /// Adds the keys and the leases to a plan that has its base.
+    fn plan(&self, history: &History<'_>, mut plan: Plan) -> Plan {
+        let log = plan.log.map(|log| &self.inputs.logs[log]);
         let mut basis = Basis {
             history,
             keys: &self.inputs.keys,
-            buckets: &start.buckets,
-            revision: start.revision,
+            buckets: &plan.buckets,
+            revision: plan.revision,
             entries: log.map_or(&[], |log| &log.entries),
-            applied: applied.unwrap_or(0),
-            is_complete: start.is_complete,
+            applied: log
+                .and_then(|log| log.count_until(plan.applied_index))
+                .unwrap_or(0),
+            is_complete: plan.is_complete,
             is_replayed: self.replay == Replay::Possible,
         };
-        let mut keys = settle(&basis);
-        if basis.is_complete && keys.is_contradicted {
+        plan.keys = settle(&basis);
+        if basis.is_complete && !plan.keys.is_confirmed() {
             // Now that something is known to be lost, the guesses from the log are worth their risk.
             basis.is_complete = false;
-            keys = settle(&basis);
+            let mut doubts = std::mem::take(&mut plan.keys).doubts;
+            plan.keys = settle(&basis);
+            doubts.append(&mut plan.keys.doubts);
+            plan.keys.doubts = doubts;
         }
         // etcd found that a member's data is wrong, which no page shows.
-        let newest = self.lists().next();
-        let has_diverged = newest.is_some_and(|(_, buckets)| buckets.has_corrupt_alarm());
-        Plan {
-            revision: start.revision,
-            applied_index: start.applied_index,
-            log: start.log,
-            is_complete: basis.is_complete && !has_diverged,
-            leases: leases(&basis, &keys.records),
-            keys,
-            buckets: start.buckets,
-        }
+        let newest = self
+            .newest_first()
+            .find_map(|db| Some(db.lists.first()?.small_buckets(&db.bolt)));
+        plan.is_complete =
+            basis.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
+        plan.leases = leases(&basis, &plan.keys.records);
+        self.add_evidence(history, &mut plan);
+        plan
+    }
+
+    /// Adds what the result will be compared with.
+    fn add_evidence(&self, history: &History<'_>, plan: &mut Plan) {
+        let later = history.found[history.position(Revision::first_of(plan.revision + 1))..].iter();
+        let later = later
+            .filter(|found| found.is_confirmed() && !found.is_torn && found.dispute < Dispute::Key);
+        plan.later_records = later
+            .map(|found| (found.record.revision, found.record.key))
+            .collect();
+        plan.last_shown = history
+            .last_shown(self.inputs.confirmed_revision())
+            .map(|found| *found.record);
+        let log = self.inputs.logs.get(plan.log.unwrap_or(0));
+        plan.auth_off_at = log.map_or(0, |log| {
+            auth::last_anonymous_write(log, &history.timeline.anchors)
+        });
     }
 }

@@ -4,12 +4,13 @@
 
 use etcd_files::format::FullEntry;
 use etcd_files::format::messages::{
-    ALARM_GET, COMPARE_EQUAL, COMPARE_MOD_REVISION, Compare, Delete, ENTRY_NORMAL, Operation, Put,
-    RaftRequest,
+    ALARM_DEACTIVATE, ALARM_GET, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, Compare, Delete,
+    ENTRY_NORMAL, Operation, Put, RaftRequest,
 };
-use prost::Message as _;
+use prost::Message;
 
 use crate::keys::{Content, KeyId, Keys, LeaseId};
+use crate::version::MinorVersion;
 
 pub(crate) enum Request {
     /// Includes both branches of a transaction.
@@ -23,9 +24,18 @@ pub(crate) enum Request {
         revision: i64,
     },
     /// Raises or disarms an alarm.
-    Alarm,
+    Alarm {
+        is_raised: bool,
+    },
     /// Changes users, roles or whether authentication is enabled.
-    Auth,
+    Auth {
+        /// Set if it enables or disables authentication.
+        enables: Option<bool>,
+        has_hashed_password: bool,
+    },
+    /// etcd logs a login only after it has checked the password, which needs authentication to be on.
+    Login,
+    ClusterVersion(MinorVersion),
     /// A read, a member change or a request of the v2 API.
     Other,
 }
@@ -58,8 +68,58 @@ enum Change {
     Delete(Box<Delete>),
 }
 
+/// The fields of `etcdserverpb.InternalRaftRequest` that change no data of a client.
+#[derive(Message)]
+struct Envelope {
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
+    #[prost(message, optional, tag = "1012")]
+    login: Option<()>,
+    /// `membershippb.ClusterVersionSetRequest`, which has the encoding of a wrapped string.
+    #[prost(message, optional, tag = "1300")]
+    cluster_version: Option<String>,
+}
+
+/// `etcdserverpb.RequestHeader`.
+#[derive(PartialEq, Message)]
+struct Header {
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
+/// `etcdserverpb.Request`, with which releases before 3.6 set the cluster version.
+#[derive(Message)]
+struct V2Request {
+    #[prost(string, tag = "3")]
+    path: String,
+    #[prost(string, tag = "4")]
+    value: String,
+}
+
 impl Request {
-    pub fn of(entry: &FullEntry, keys: &mut Keys) -> Self {
+    /// Also returns the revision of the authentication data that its sender had, or 0 without a user.
+    pub fn of(entry: &FullEntry, keys: &mut Keys) -> (Self, u64) {
+        let data = entry.data.as_slice();
+        let envelope = Envelope::decode(data).unwrap_or_default();
+        let request = match Self::change(entry, keys) {
+            Self::Other if envelope.login.is_some() => Self::Login,
+            Self::Other => {
+                let old = V2Request::decode(data)
+                    .ok()
+                    .filter(|old| old.path == "/0/version");
+                let version = envelope.cluster_version.or(old.map(|old| old.value));
+                let version = version.and_then(|text| MinorVersion::parse(text.as_bytes()));
+                version.map_or(Self::Other, Self::ClusterVersion)
+            }
+            request => request,
+        };
+        (
+            request,
+            envelope.header.map_or(0, |header| header.auth_revision),
+        )
+    }
+
+    fn change(entry: &FullEntry, keys: &mut Keys) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
         };
@@ -71,10 +131,23 @@ impl Request {
         } else if let Some(compaction) = &request.compaction {
             let revision = compaction.revision;
             return Self::Compact { revision };
-        } else if (request.alarm.as_ref()).is_some_and(|alarm| alarm.action != ALARM_GET) {
-            return Self::Alarm;
-        } else if request.auth.is_some() {
-            return Self::Auth;
+        } else if let Some(alarm) = request
+            .alarm
+            .as_ref()
+            .filter(|alarm| alarm.action != ALARM_GET)
+        {
+            return Self::Alarm {
+                is_raised: alarm.action != ALARM_DEACTIVATE,
+            };
+        } else if let Some(change) = &request.auth {
+            return Self::Auth {
+                enables: match change {
+                    AuthChange::Enable(()) => Some(true),
+                    AuthChange::Disable(()) => Some(false),
+                    _ => None,
+                },
+                has_hashed_password: change.has_hashed_password(),
+            };
         }
         let writes = changes(request).into_iter().map(|(change, condition)| {
             let (key, action) = match change {
@@ -109,6 +182,18 @@ impl Request {
         }
     }
 
+    /// The puts that state what they store.
+    pub fn puts(&self) -> impl DoubleEndedIterator<Item = (KeyId, Content)> {
+        self.writes().iter().filter_map(|write| match write.action {
+            Action::Put(content) => Some((write.key, content?)),
+            _ => None,
+        })
+    }
+
+    pub fn changes_auth(&self) -> bool {
+        matches!(self, Self::Auth { .. })
+    }
+
     /// Whether it can create a revision.
     pub fn changes_keys(&self) -> bool {
         matches!(self, Self::Writes(_) | Self::Revoke(_))
@@ -116,7 +201,10 @@ impl Request {
 
     /// Compactions are left out of a replay, so that its records can all be verified.
     pub fn is_replayed(&self) -> bool {
-        !matches!(self, Self::Compact { .. } | Self::Other)
+        !matches!(
+            self,
+            Self::Compact { .. } | Self::Login | Self::ClusterVersion(_) | Self::Other
+        )
     }
 }
 

@@ -1,25 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::Watch;
+use crate::auth::{AuthState, Requirements};
 use crate::error::SalvageError;
-use crate::history::highest_revision;
 use crate::input::Inputs;
 use crate::log::{Entry, Log};
 use crate::plan::{Plan, Planner};
-use crate::settle::Doubt;
-use crate::snapshot::create;
+use crate::request::Request;
 use crate::summary::{Case, Summary, Tally};
+use crate::version::MinorVersion;
+
+/// The first release with all of [`REPLAY_FLAGS`](crate::REPLAY_FLAGS). Requests for keys and leases
+/// have had the same fields since then.
+const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
+/// The first release that logs a password as its hash.
+pub const HASHES_PASSWORDS: MinorVersion = MinorVersion(3, 5);
 
 /// Whether an etcd is at hand that can replay the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replay {
     Possible,
     Impossible,
+}
+
+/// What the user has chosen.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    pub replay: Replay,
+    /// The user's statement that authentication was off. It counts only where the files do not show it.
+    pub auth_was_off: bool,
 }
 
 /// What was found in a set of files, and the plan for a new database.
@@ -29,8 +40,8 @@ pub enum Replay {
 pub struct Salvage {
     pub(crate) inputs: Inputs,
     pub(crate) plan: Plan,
-    pub(crate) highest_revision: i64,
-    replay: Replay,
+    options: Options,
+    gains_from_etcd: bool,
 }
 
 impl Salvage {
@@ -38,23 +49,44 @@ impl Salvage {
     ///
     /// # Errors
     /// A file cannot be read, the files do not belong together, or no safe base exists.
-    pub fn read(paths: &[PathBuf], replay: Replay, watch: Watch<'_>) -> Result<Self, SalvageError> {
+    pub fn read(
+        paths: &[PathBuf],
+        options: Options,
+        watch: Watch<'_>,
+    ) -> Result<Self, SalvageError> {
         let inputs = Inputs::read(paths, watch)?;
         let mut salvage = Self {
-            highest_revision: highest_revision(&inputs),
             inputs,
             plan: Plan::default(),
-            replay,
+            options,
+            gains_from_etcd: false,
         };
-        salvage.plan = salvage.planner().best()?;
-        Ok(salvage)
+        let planned = salvage.make_plan();
+        if options.replay == Replay::Impossible
+            && (planned.is_err() || salvage.summary().loses_data())
+        {
+            let plan = std::mem::take(&mut salvage.plan);
+            salvage.options.replay = Replay::Possible;
+            salvage.gains_from_etcd = salvage.make_plan().is_ok() && salvage.needs_replay();
+            if planned.is_err() && salvage.gains_from_etcd {
+                return Err(SalvageError::NeedsEtcd {
+                    version: salvage.cluster_version(),
+                });
+            }
+            (salvage.plan, salvage.options) = (plan, options);
+        }
+        planned.map(|()| salvage)
+    }
+
+    fn make_plan(&mut self) -> Result<(), SalvageError> {
+        self.plan = self.planner().best()?;
+        self.check_expected_auth()
     }
 
     fn planner(&self) -> Planner<'_> {
         Planner {
             inputs: &self.inputs,
-            highest_revision: self.highest_revision,
-            replay: self.replay,
+            replay: self.options.replay,
         }
     }
 
@@ -62,12 +94,106 @@ impl Salvage {
     /// a log entry. Returns whether that is a different base.
     pub fn retry(&mut self) -> bool {
         let plan = self.planner().on_pages(true).ok();
-        let plan = plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete);
-        plan.map(|plan| self.plan = plan).is_some()
+        let Some(plan) =
+            plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete)
+        else {
+            return false;
+        };
+        let checked_etcd = self.oldest_etcd();
+        let previous = std::mem::replace(
+            &mut self.plan,
+            Plan {
+                is_complete: false,
+                ..plan
+            },
+        );
+        let is_safe = self.check_expected_auth().is_ok() && self.oldest_etcd() <= checked_etcd;
+        if !is_safe {
+            self.plan = previous;
+        }
+        is_safe
+    }
+
+    pub(crate) fn auth_requirements(&self) -> Requirements {
+        let state = match self.plan.auth {
+            AuthState::At(index) if self.plan.log.is_some() => {
+                AuthState::At(index.max(self.last_index()))
+            }
+            state => state,
+        };
+        Requirements::of(
+            &self.inputs,
+            state,
+            self.plan.auth_off_at,
+            self.options.auth_was_off,
+        )
+    }
+
+    fn check_expected_auth(&self) -> Result<(), SalvageError> {
+        let is_final = !self.replayed_requests().any(Request::changes_auth);
+        self.auth_requirements()
+            .check(is_final.then_some(&self.plan.buckets))
+    }
+
+    /// Whether there is no etcd, and a replay would recover more.
+    pub fn gains_from_etcd(&self) -> bool {
+        self.gains_from_etcd
+    }
+
+    pub fn cluster_version(&self) -> Option<MinorVersion> {
+        self.inputs
+            .cluster_version()
+            .max(self.plan.buckets.cluster_version())
+    }
+
+    /// The oldest etcd that applies the replayed entries as the cluster did. Releases differ in how
+    /// they store passwords and check permissions.
+    pub fn oldest_etcd(&self) -> MinorVersion {
+        let uses_auth =
+            self.is_auth_enabled() || self.replayed_requests().any(Request::changes_auth);
+        let has_hash = self.replayed_requests().any(|r| {
+            matches!(
+                r,
+                Request::Auth {
+                    has_hashed_password: true,
+                    ..
+                }
+            )
+        });
+        let format = if has_hash {
+            HASHES_PASSWORDS
+        } else {
+            OLDEST_ETCD
+        };
+        self.cluster_version()
+            .filter(|_| uses_auth)
+            .map_or(format, |version| version.max(format))
+    }
+
+    /// The highest revision that the files show.
+    pub(crate) fn highest_revision(&self) -> i64 {
+        let shown = self
+            .plan
+            .last_shown
+            .map_or(0, |record| record.revision.main);
+        self.inputs
+            .confirmed_revision()
+            .max(shown)
+            .max(self.plan.revision)
+    }
+
+    fn replayed_requests(&self) -> impl Iterator<Item = &Request> {
+        self.replayed()
+            .into_iter()
+            .flat_map(|(_, entries)| entries)
+            .map(|entry| &entry.request)
     }
 
     fn continuing_log(&self) -> Option<&Log> {
-        let log = self.plan.log.filter(|_| self.replay == Replay::Possible);
+        let log = self
+            .plan
+            .log
+            .filter(|_| self.options.replay == Replay::Possible);
         log.map(|log| &self.inputs.logs[log])
     }
 
@@ -101,17 +227,16 @@ impl Salvage {
 
     /// The expected result. Its revision and its keys are those of the base.
     pub fn summary(&self) -> Summary {
-        let entries = self.replayed().map_or(&[][..], |(_, entries)| entries);
-        let replayed_writes = entries.iter().filter(|e| e.request.changes_keys()).count() as u64;
-        let last_index = self.last_index();
-        // A later leader has discarded the entries of an earlier term that its own log lacks.
-        let term = self.continuing_log().map_or(0, |log| log.rank().0);
-        let later = self.inputs.logs.iter().flat_map(Log::indexed);
-        let later = later.filter(|(index, entry)| {
-            *index > last_index && entry.term >= term && entry.request.changes_keys()
-        });
-        let left_out: BTreeSet<_> = later.map(|(index, _)| index).collect();
+        let replayed_writes = self
+            .replayed_requests()
+            .filter(|r| r.changes_keys())
+            .count() as u64;
         let reachable = self.plan.revision + replayed_writes as i64;
+        let (writes_left_out, omissions) = self.omissions(reachable);
+        let backup = self
+            .plan
+            .assumed_backup
+            .map(|at| &self.inputs.databases[at].path);
         Summary {
             case: match self.plan.is_complete {
                 true => Case::Complete,
@@ -119,10 +244,13 @@ impl Salvage {
             },
             is_final: !self.needs_replay(),
             revision: self.plan.revision,
-            highest_revision: self.highest_revision,
-            missing_revisions: (self.highest_revision - reachable).max(0).unsigned_abs(),
+            highest_revision: self.highest_revision(),
+            missing_revisions: (self.highest_revision() - reachable).max(0).unsigned_abs(),
             replayed_writes,
-            writes_left_out: left_out.len() as u64,
+            writes_left_out,
+            omissions,
+            assumed_backup: backup.map(|path| path.display().to_string()),
+            unconfirmed_records: self.plan.keys.withheld.len() as u64,
             verified_records: 0,
             differing_records: 0,
             keys_to_review: self.plan.keys.doubts.len() as u64,
@@ -136,30 +264,5 @@ impl Salvage {
             tally.add(self.inputs.keys.name(kept.key), 1);
         }
         tally
-    }
-
-    /// Writes the keys to review, one on each line and followed by a tab and the reason.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub fn write_review(&self, path: &Path) -> Result<(), SalvageError> {
-        let doubts = self.plan.keys.doubts.iter();
-        let mut doubts: Vec<_> =
-            (doubts.map(|(key, why)| (self.inputs.keys.name(*key), why))).collect();
-        doubts.sort_by_key(|(key, _)| *key);
-        let mut text = String::new();
-        for (key, doubt) in doubts {
-            let reason = match doubt {
-                Doubt::Unlinked => "comes from an unlinked page, and may be outdated or deleted",
-                Doubt::Disputed => "has copies that differ, and may be garbled",
-                Doubt::Torn => "has a damaged newest record, and may be outdated or missing",
-                Doubt::FromLog => "was taken from a request in the log",
-                Doubt::DeletedInLog => "has a request in the log that deletes it",
-                Doubt::DiffersFromReplay => "has a record that the replay did not reproduce",
-            };
-            let _ = writeln!(text, "{}\t{reason}", key.escape_ascii());
-        }
-        let written = create(path).and_then(|mut file| file.write_all(text.as_bytes()));
-        written.map_err(SalvageError::writing(path))
     }
 }

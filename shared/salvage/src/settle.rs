@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which keys exist at the base revision, and which leases they and the replay need.
+//! Decides which keys exist at the base revision.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 
 use etcd_files::format::Revision;
 
 use crate::anchors::{Anchor, bounds};
 use crate::buckets::SmallBuckets;
-use crate::copies::{Found, Place};
+use crate::copies::{Dispute, Found, Source};
 use crate::guess::{Guess, Outcome, guess};
 use crate::history::History;
 use crate::keys::{KeyId, Keys, LeaseId};
 use crate::log::Entry;
-use crate::pages::SUB_LIMIT;
-use crate::request::{Action, Condition, Request};
-
-/// The time to live of a lease whose own is lost. Kubernetes keeps events for this long.
-const DEFAULT_TTL_SECONDS: i64 = 3600;
+use crate::newest::Newest;
+use crate::pages::{Record, SUB_LIMIT};
+use crate::request::{Condition, Request};
+use crate::review::Doubt;
 
 /// A record of the base.
 #[derive(Clone, Copy)]
@@ -40,25 +39,21 @@ pub(crate) enum Origin {
     Log { entry: usize, write: usize },
 }
 
-/// Why a key should be reviewed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
-    Unlinked,
-    Disputed,
-    Torn,
-    FromLog,
-    DeletedInLog,
-    DiffersFromReplay,
-}
-
 /// The keys at the base revision.
 #[derive(Default)]
 pub(crate) struct Settled {
     /// Sorted by revision.
     pub records: Vec<Kept>,
     pub doubts: BTreeMap<KeyId, Doubt>,
-    /// Whether the log or a torn record shows that the pages lack something.
-    pub is_contradicted: bool,
+    /// The records that lack the evidence to go into the database.
+    pub withheld: Vec<Record>,
+}
+
+impl Settled {
+    /// Whether every key has its evidence.
+    pub fn is_confirmed(&self) -> bool {
+        self.doubts.values().all(|doubt| *doubt == Doubt::OtherCopy)
+    }
 }
 
 /// What [`settle`] works from.
@@ -87,20 +82,14 @@ enum Correction {
 }
 
 pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
-    let mut newest: Vec<Option<Found<'_>>> = vec![None; basis.keys.count()];
-    let mut torn = HashMap::new();
-    let found = basis.history.found.iter();
-    for found in found.take_while(|found| found.record.revision.main <= basis.revision) {
-        let (key, revision) = (found.record.key, found.record.revision);
-        if !found.is_torn {
-            newest[key.position()] = Some(*found);
-            torn.remove(&key);
-        } else if !found.is_compacted {
-            torn.insert(key, revision.main);
-        }
-    }
+    let Newest {
+        records: newest,
+        torn,
+        doubts,
+        withheld,
+    } = Newest::at(basis.revision, basis.history, basis.keys, basis.is_complete);
     let judge = Judge::of(basis);
-    let positions = (basis.history.anchors.as_slice(), judge.end);
+    let positions = (basis.history.timeline.anchors.as_slice(), judge.end);
     let guesses = guess(
         &basis.entries[..basis.applied],
         positions,
@@ -108,19 +97,20 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
         basis.keys,
     );
     let expected = expected_revisions(basis);
-    let mut settled = Settled::default();
+    let mut settled = Settled {
+        withheld: withheld.into_values().copied().collect(),
+        ..Settled::default()
+    };
     // The record of a revision bump has no key.
     for key in basis.keys.ids().filter(|k| !basis.keys.name(*k).is_empty()) {
         let newest = newest[key.position()];
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
         let guess = guesses.get(&key).copied().unwrap_or_default();
-        let (mut kept, mut doubt) = match put.filter(|found| !found.is_compacted) {
+        let (mut kept, mut doubt) = match put.filter(|found| !found.is_compacted()) {
             Some(found) => (Some(Kept::of(found)), doubt_about(found, basis)),
             None => (None, None),
         };
-        if torn.contains_key(&key) {
-            (doubt, settled.is_contradicted) = (Some(Doubt::Torn), true);
-        }
+        doubt = doubts.get(&key).copied().or(doubt);
         let invented = |main: i64, entry, write, lease| Kept {
             revision: Revision {
                 // No real record has this place in its revision.
@@ -132,7 +122,6 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
             origin: Origin::Log { entry, write },
         };
         if let Some(correction) = judge.correction(guess, put) {
-            settled.is_contradicted = true;
             (kept, doubt) = match correction {
                 Correction::Restore => (put.map(Kept::of), Some(Doubt::Unlinked)),
                 // The log also holds the requests that etcd denied.
@@ -164,6 +153,9 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
         settled.records.extend(kept);
         settled.doubts.extend(doubt.map(|doubt| (key, doubt)));
     }
+    settled
+        .doubts
+        .extend(misspelt(basis).map(|key| (key, Doubt::BrokenHistory)));
     settled.records.sort_unstable_by_key(|kept| kept.revision);
     settled
 }
@@ -183,10 +175,46 @@ impl Kept {
     }
 }
 
+/// Why a record is kept without enough evidence.
 fn doubt_about(found: Found<'_>, basis: &Basis<'_>) -> Option<Doubt> {
-    let may_be_deleted = found.record.revision.main <= basis.history.compact_revision;
-    let is_unlinked = may_be_deleted && found.place != Place::Linked && !basis.is_complete;
-    (found.is_disputed.then_some(Doubt::Disputed)).or(is_unlinked.then_some(Doubt::Unlinked))
+    let may_be_deleted =
+        found.record.revision.main <= basis.history.compact_revision && !basis.is_complete;
+    match found.dispute {
+        Dispute::Value | Dispute::Key => Some(Doubt::Disputed),
+        _ if !found.is_confirmed() || found.is_substitute => Some(Doubt::Unlinked),
+        _ if may_be_deleted && found.source < Source::Linked => Some(Doubt::Unlinked),
+        Dispute::UnlinkedValue => Some(Doubt::OtherCopy),
+        Dispute::None => None,
+    }
+}
+
+/// The keys whose record the log knows under a name that differs in one bit. A client learns the
+/// revision that it expects from the record itself.
+fn misspelt(basis: &Basis<'_>) -> impl Iterator<Item = KeyId> {
+    let writes = basis
+        .entries
+        .iter()
+        .flat_map(|entry| entry.request.writes());
+    writes.filter_map(|write| {
+        let Condition::Revision(main @ 1..) = write.condition else {
+            return None;
+        };
+        let found = &basis.history.found[basis.history.position(Revision::first_of(main))..];
+        let mut same = found
+            .iter()
+            .take_while(|found| found.record.revision.main == main);
+        let only = same
+            .next()
+            .filter(|found| same.next().is_none() && found.source >= Source::Linked)?;
+        let [stored, asked] = [only.record.key, write.key].map(|key| basis.keys.name(key));
+        let bits: u32 = stored
+            .iter()
+            .zip(asked)
+            .map(|(a, b)| (a ^ b).count_ones())
+            .sum();
+        let is_unlogged = main <= basis.revision && !basis.history.timeline.may_put(only.record);
+        (stored.len() == asked.len() && bits == 1 && is_unlogged).then_some(only.record.key)
+    })
 }
 
 /// Decides when a guess from the log overrules the pages.
@@ -209,9 +237,9 @@ impl<'a> Judge<'a> {
             },
             lost: basis.history.lost(),
             has_auth: basis.buckets.is_auth_enabled()
-                || requests.clone().any(|r| matches!(r, Request::Auth)),
+                || requests.clone().any(Request::changes_auth),
             has_alarms: !basis.buckets.get("alarm").is_empty()
-                || requests.any(|request| matches!(request, Request::Alarm)),
+                || requests.any(|request| matches!(request, Request::Alarm { .. })),
         }
     }
 
@@ -220,9 +248,11 @@ impl<'a> Judge<'a> {
         let is_incomplete = !self.basis.is_complete;
         match guess.outcome {
             Outcome::Unknown => None,
-            Outcome::Found => put?.is_compacted.then_some(Correction::Restore),
+            Outcome::Found => put?.is_compacted().then_some(Correction::Restore),
             Outcome::Deleted { .. } => {
-                let applies = !put?.is_compacted && (guess.is_certain || is_incomplete);
+                // A complete tree shows that etcd denied the request.
+                let applies =
+                    !put?.is_compacted() && ((guess.is_certain && !self.has_auth) || is_incomplete);
                 applies.then_some(Correction::Remove)
             }
             Outcome::Put { .. } if self.has_auth => None,
@@ -244,7 +274,7 @@ impl<'a> Judge<'a> {
     }
 
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lowest, highest) = bounds(&self.basis.history.anchors, self.end, entry);
+        let (lowest, highest) = bounds(&self.basis.history.timeline.anchors, self.end, entry);
         let next = self.lost.partition_point(|range| *range.end() <= lowest);
         (self.lost.get(next)).is_some_and(|range| *range.start() < highest)
     }
@@ -265,40 +295,4 @@ fn expected_revisions(basis: &Basis<'_>) -> HashMap<KeyId, (i64, usize, usize)> 
         }
     }
     expected
-}
-
-/// The leases of the base, with their time to live. The stored bucket can be from another moment,
-/// and a key whose lease is missing would never expire.
-pub(crate) fn leases(basis: &Basis<'_>, records: &[Kept]) -> BTreeMap<LeaseId, i64> {
-    let mut leases: BTreeMap<_, _> = basis.buckets.leases().collect();
-    let mut ended = HashSet::new();
-    for (position, entry) in basis.entries.iter().enumerate() {
-        match entry.request {
-            Request::Grant { lease, ttl_seconds } if position < basis.applied => {
-                leases.entry(lease).or_insert(ttl_seconds);
-                ended.remove(&lease);
-            }
-            Request::Revoke(lease) if position < basis.applied => {
-                leases.remove(&lease);
-                ended.insert(lease);
-            }
-            // The replay grants it, so the base does not need it.
-            Request::Grant { lease, .. } => drop(ended.insert(lease)),
-            _ if position < basis.applied || !basis.is_replayed => {}
-            _ => {
-                for write in entry.request.writes() {
-                    if let Action::Put(Some(content)) = write.action
-                        && !ended.contains(&content.lease)
-                    {
-                        leases.entry(content.lease).or_insert(DEFAULT_TTL_SECONDS);
-                    }
-                }
-            }
-        }
-    }
-    for kept in records {
-        leases.entry(kept.lease).or_insert(DEFAULT_TTL_SECONDS);
-    }
-    leases.remove(&LeaseId::NONE);
-    leases
 }

@@ -3,7 +3,7 @@
 //! What a salvage may claim about its result.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use base::human::counted;
 use etcd_files::format::resource_of;
@@ -14,7 +14,7 @@ const OTHER_KEYS: &str = "(other keys)";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Case {
-    /// A tree holds every record up to the last compaction, and nothing contradicts it.
+    /// A verified tree or the log confirms every record, and shows that none is missing.
     Complete,
     Incomplete,
 }
@@ -27,7 +27,7 @@ pub struct Summary {
     pub is_final: bool,
     /// The revision of the keys, before any bump.
     pub revision: i64,
-    /// The highest revision on any page.
+    /// The highest revision that the pages show.
     pub highest_revision: i64,
     /// A lower bound of the revisions after the result.
     pub missing_revisions: u64,
@@ -40,8 +40,30 @@ pub struct Summary {
     /// Those for whose revision it wrote another key, or none.
     pub differing_records: u64,
     pub keys_to_review: u64,
+    /// The records that were written to a separate file instead of the database.
+    #[serde(default)]
+    pub unconfirmed_records: u64,
+    #[serde(default)]
+    pub omissions: Vec<Omission>,
+    /// The backup from which the cluster is assumed to have been restored.
+    pub assumed_backup: Option<String>,
     /// The largest first.
     pub resources: Vec<ResourceKeys>,
+}
+
+/// An input that shows writes which the result lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Omission {
+    pub file: String,
+    /// The rest of a sentence that begins with the file.
+    pub reason: String,
+}
+
+/// The file for the unconfirmed records, which belongs to the review file `NAME.review.txt`.
+pub fn unconfirmed_file(review_file: &Path) -> PathBuf {
+    review_file
+        .with_extension("")
+        .with_extension("unconfirmed.txt")
 }
 
 /// The number of keys of one Kubernetes resource.
@@ -52,11 +74,23 @@ pub struct ResourceKeys {
 }
 
 impl Summary {
+    /// Whether the result needs `--accept-data-loss`.
+    pub fn loses_data(&self) -> bool {
+        self.case == Case::Incomplete || self.missing_revisions > 0 || !self.omissions.is_empty()
+    }
+
     /// The case and its consequences, in full sentences.
     pub fn claims(&self) -> Vec<String> {
         let (revision, writes) = (self.revision, counted(self.replayed_writes, "write"));
         let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
         let mut claims = vec![match self.case {
+            Case::Complete if self.loses_data() => format!(
+                "The result lacks later writes. Its keys are confirmed only as of revision {revision}."
+            ),
+            Case::Incomplete if self.assumed_backup.is_some() => format!(
+                "The log begins with a restore, and no file proves that {} is the backup that was restored. If it is another one, or if that restore bumped the revision, keys may be missing or outdated.",
+                self.assumed_backup.as_deref().unwrap_or_default()
+            ),
             Case::Complete if self.is_final => format!(
                 "A complete tree was found. No key is missing, outdated or resurrected as of revision {revision}."
             ),
@@ -80,19 +114,27 @@ impl Summary {
             1 => Some("At least 1 later revision is missing.".to_owned()),
             count => Some(format!("At least {count} later revisions are missing.")),
         });
-        claims.extend(match self.writes_left_out {
-            0 => None,
-            1 => Some("1 write in the log is left out.".to_owned()),
-            count => Some(format!("{count} writes in the log are left out.")),
-        });
+        claims.extend(
+            self.omissions
+                .iter()
+                .map(|Omission { file, reason }| format!("{file} {reason}.")),
+        );
         claims
     }
 
     /// The sentence that names the file with the keys to review.
     pub fn review_advice(&self, file: &Path) -> String {
         let keys = counted(self.keys_to_review, "key");
+        let unconfirmed = match self.unconfirmed_records {
+            0 => String::new(),
+            count => format!(
+                " {} holds {} that the result does not use.",
+                unconfirmed_file(file).display(),
+                counted(count, "unconfirmed record")
+            ),
+        };
         format!(
-            "Review the {keys} in {}. Other keys can be wrong too.",
+            "Review the {keys} in {}. Other keys can be wrong too.{unconfirmed}",
             file.display()
         )
     }

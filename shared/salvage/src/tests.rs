@@ -9,8 +9,9 @@ use etcd_files::format::{KeyValue, Revision};
 
 use crate::bolt::{BoltWriter, Pairs};
 use crate::buckets::{AUTH_BUCKETS, SCHEDULED_COMPACTION};
-use crate::settle::{Doubt, Origin};
-use crate::{Replay, Salvage};
+use crate::review::Doubt;
+use crate::settle::Origin;
+use crate::{Options, Replay, Salvage};
 
 const PAGE: usize = 4096;
 /// The first leaf holds `large` and `small`, and covers this page and the next three.
@@ -79,7 +80,11 @@ fn salvage(databases: &[&[u8]]) -> Salvaged {
         path
     });
     let paths: Vec<_> = paths.collect();
-    let Salvage { inputs, plan, .. } = Salvage::read(&paths, Replay::Impossible, &|_| ()).unwrap();
+    let options = Options {
+        replay: Replay::Impossible,
+        auth_was_off: true,
+    };
+    let Salvage { inputs, plan, .. } = Salvage::read(&paths, options, &|_| ()).unwrap();
     let name = |key| inputs.keys.name(key).escape_ascii().to_string();
     let values = plan.keys.records.iter().map(|kept| {
         let Origin::Page {
@@ -103,12 +108,11 @@ fn salvage(databases: &[&[u8]]) -> Salvaged {
 }
 
 #[test]
-fn a_record_outlives_the_first_page_of_its_leaf() {
+fn a_record_without_the_first_page_of_its_leaf_is_withheld() {
     for filler in [0, b'x'] {
         let result = salvage(&[&with_page(database(&LARGE), LEAF, &[], filler)]);
-        assert!(result.values.keys().eq(["last", "small", "third"]));
-        assert_eq!(result.values["small"], b"small");
-        assert_eq!(result.doubts["small"], Doubt::Unlinked);
+        assert!(result.values.keys().eq(["last", "third"]));
+        assert_eq!(result.doubts["small"], Doubt::Withheld);
         assert!(!result.is_complete);
     }
 }
@@ -131,8 +135,10 @@ fn a_value_with_a_page_of_another_leaf_is_not_served() {
         (element(7, "old"), b'x'),
     ] {
         let damaged = with_page(database(&LARGE), LEAF + 1, &content, filler);
+        // Such content is a sign of damage only in a file that has lost another page too.
+        let damaged = with_page(damaged, LEAF + 4, &[], 0);
         let result = salvage(&[&damaged]);
-        assert!(result.values.keys().eq(["last", "small", "third"]));
+        assert!(result.values.contains_key("small") && !result.values.contains_key("large"));
         assert_eq!(result.doubts["large"], Doubt::Torn);
         assert!(!result.is_complete);
 
@@ -151,12 +157,33 @@ fn zeros_that_do_not_stop_with_a_page_are_part_of_the_value() {
 }
 
 #[test]
-fn the_majority_decides_between_copies_and_the_key_is_listed() {
+fn only_a_majority_of_linked_copies_decides() {
     let intact = database(&LARGE);
-    let damaged = with_page(intact.clone(), LEAF + 1, &[], b'x');
+    let changed = with_page(intact.clone(), LEAF + 1, &[], b'x');
+    let result = salvage(&[&changed, &intact, &intact]);
+    assert!(result.values["large"] == LARGE && result.is_complete);
+
+    let result = salvage(&[&changed, &intact]);
+    assert!(result.doubts["large"] == Doubt::Disputed && !result.is_complete);
+
     // Without its branch, this file links no leaf.
-    let unlinked = with_page(intact, LEAF + 5, &[], 0);
-    let result = salvage(&[&damaged, &unlinked, &unlinked]);
+    let unlinked = with_page(changed, LEAF + 5, &[], 0);
+    let result = salvage(&[&unlinked, &intact, &unlinked]);
     assert!(result.values["large"] == LARGE);
-    assert_eq!(result.doubts["large"], Doubt::Disputed);
+    assert_eq!(result.doubts["large"], Doubt::OtherCopy);
+}
+
+/// This stands in for a kernel with larger pages: each node moves to the page with its own number.
+#[test]
+fn the_page_size_is_found_without_meta_pages() {
+    let usual = database(&[b'L'; 3500]);
+    for page_bytes in [16 << 10, 64 << 10] {
+        let padding = vec![0; page_bytes - PAGE];
+        let larger: Vec<_> = usual
+            .chunks(PAGE)
+            .flat_map(|page| [page, &padding].concat())
+            .collect();
+        let result = salvage(&[&larger]);
+        assert!(result.values.len() == 4 && result.is_complete);
+    }
 }

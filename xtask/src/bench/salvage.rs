@@ -82,7 +82,9 @@ impl BenchSalvage {
                     .write_all(&[0; 8192])?;
                 // Without an etcd in PATH, so that only the rebuilding is measured.
                 let mut command = Command::new(&plugin);
-                command.env("PATH", "").arg("salvage");
+                command
+                    .env("PATH", "")
+                    .args(["salvage", "--accept-data-loss"]);
                 command.args([copy, &sound.join("member/wal"), &copy.join("salvaged.db")]);
                 Ok(command)
             });

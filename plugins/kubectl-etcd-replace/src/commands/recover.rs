@@ -56,6 +56,9 @@ pub struct RecoverArgs {
     /// Rebuild the database from damaged files if no sound one can be continued with the log
     #[arg(long)]
     pub salvage: bool,
+    /// State that etcd's authentication was off, if a salvage cannot read that from the files
+    #[arg(long, requires = "salvage")]
+    pub auth_was_off: bool,
     /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
@@ -96,6 +99,7 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         snapshot: args.snapshot.clone(),
         destroyed: args.destroyed.clone(),
         salvage: args.salvage,
+        auth_was_off: args.auth_was_off,
         accept_data_loss: args.accept_data_loss,
         etcdutl: args.etcdutl.clone(),
         etcd_binary: args.etcd_binary.clone(),

@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
+mod etcd;
+
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
 
-use base::error::ShownError;
-use base::human::counted;
+use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
 use cli::system::sync_folder;
+use diagnosis::distributions::restore_snapshot;
+use diagnosis::model::{Distribution, Remedy};
 use diagnosis::recovery::REVISION_BUMP;
 use engine::interrupt::unless_stopped;
 use engine::output;
 use salvage::{
-    Case, REPLAY_FLAGS, Replay, STAGED_DATABASE, Salvage, SalvageError, Summary, Watch, is_replayed,
+    MinorVersion, Options, Replay, STAGED_DATABASE, Salvage, SalvageError, Summary, Watch,
+    unconfirmed_file,
 };
 use serde::Serialize;
 
@@ -39,9 +41,12 @@ pub struct SalvageArgs {
     /// The snapshot to write, which must not exist
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Write the snapshot although keys may be missing or deleted objects may return
+    /// Write the snapshot although keys or later writes may be missing, or deleted objects may return
     #[arg(long)]
     accept_data_loss: bool,
+    /// State that etcd's authentication was off, if a salvage cannot read that from the files
+    #[arg(long)]
+    auth_was_off: bool,
     /// The etcd that replays the log (default: etcd in PATH)
     #[arg(long, value_name = "FILE", value_parser = existing_file)]
     etcd_binary: Option<PathBuf>,
@@ -58,6 +63,12 @@ struct Report<'a> {
     /// Missing if the command refused to write it.
     snapshot: Option<&'a Path>,
     review_file: Option<PathBuf>,
+    unconfirmed_file: Option<PathBuf>,
+    /// Whether there was no etcd, and a replay would recover more.
+    needs_etcd: bool,
+    restore: Option<Remedy>,
+    #[serde(skip)]
+    cluster_version: Option<MinorVersion>,
 }
 
 /// Rebuilds a database from the files, and writes it as a snapshot.
@@ -69,23 +80,29 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     }
     let etcd = args.etcd_binary.clone();
     let etcd = etcd.or_else(|| std::path::absolute(which::which("etcd").ok()?).ok());
-    let report = unless_stopped(rebuild(args, etcd.as_deref(), printer)).await?;
+    let report = tokio::select! {
+        biased;
+        () = hung_up() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
+        report = unless_stopped(rebuild(args, etcd.as_deref(), printer)) => report?,
+    };
     match args.output {
         Format::Text => printer.text(&text(&report)),
         format => output::data(printer, format, &report)?,
     }
-    if report.snapshot.is_none() {
-        return Err(ShownError::refused("no snapshot was written, because it may lack data").hinted(
+    let download = etcd::download_hint(report.cluster_version);
+    match (report.snapshot, report.needs_etcd) {
+        (None, true) => Err(ShownError::refused("no snapshot was written, because there is no etcd in PATH to replay the log")
+            .hinted(download)
+            .hinted("to write the snapshot without the writes in the log, add `--accept-data-loss`")),
+        (None, false) => Err(ShownError::refused("no snapshot was written, because it may lack data").hinted(
             "add the directories of other members or a recent backup. To write it from these files, add `--accept-data-loss`",
-        ));
+        )),
+        (Some(_), true) => {
+            printer.warning(&format!("the log was not replayed. To include its writes, {download}"));
+            Ok(exit::DONE)
+        }
+        (Some(_), false) => Ok(exit::DONE),
     }
-    if etcd.is_none() && report.summary.writes_left_out > 0 {
-        printer.warning(&format!(
-            "there is no etcd in PATH, so {} could not be replayed. To include them, run this command again with `--etcd-binary FILE`",
-            counted(report.summary.writes_left_out, "write")
-        ));
-    }
-    Ok(exit::DONE)
 }
 
 async fn rebuild<'a>(
@@ -103,9 +120,25 @@ async fn rebuild<'a>(
     let draft = scratch.path().join("snapshot.db");
     let paths = args.directories.clone();
     let replay = etcd.map_or(Replay::Impossible, |_| Replay::Possible);
-    let mut salvage = blocking(printer, move |watch| Salvage::read(&paths, replay, watch)).await?;
+    let options = Options {
+        replay,
+        auth_was_off: args.auth_was_off,
+    };
+    let read = blocking(printer, move |watch| {
+        Ok(Salvage::read(&paths, options, watch))
+    })
+    .await?;
+    let mut salvage = read.map_err(|error| match error {
+        SalvageError::NeedsEtcd { version } => {
+            ShownError::refused(error.to_string()).hinted(etcd::download_hint(version))
+        }
+        error => error.into(),
+    })?;
+    if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
+        etcd::check_version(etcd, &salvage).await?;
+    }
     let mut summary = salvage.summary();
-    let is_agreed = |summary: &Summary| summary.case == Case::Complete || args.accept_data_loss;
+    let is_agreed = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if is_agreed(&summary) {
         (salvage, summary) = attempt(salvage, etcd, &draft, printer).await?;
         if summary.differing_records > 0 && is_agreed(&summary) && salvage.retry() {
@@ -125,9 +158,37 @@ async fn rebuild<'a>(
     Ok(Report {
         schema: "kubectl-etcd/salvage-report/v1",
         snapshot: is_agreed(&summary).then_some(&args.file),
+        restore: is_agreed(&summary).then(|| {
+            restore_snapshot(
+                args.directories
+                    .iter()
+                    .find_map(|path| distribution_of(path)),
+                &target.to_string_lossy(),
+            )
+        }),
+        unconfirmed_file: review_file
+            .as_deref()
+            .filter(|_| summary.unconfirmed_records > 0)
+            .map(unconfirmed_file),
+        needs_etcd: salvage.gains_from_etcd(),
+        cluster_version: salvage.cluster_version(),
         summary,
         review_file,
     })
+}
+
+/// RKE2 and k3s keep etcd's settings in the data directory, so a copy still names its original path.
+fn distribution_of(directory: &Path) -> Option<Distribution> {
+    let config = Some(directory.join("config")).filter(|path| path.is_file());
+    let config = config
+        .and_then(|path| std::fs::read_to_string(path).ok())
+        .unwrap_or_default();
+    let original = config
+        .lines()
+        .find_map(|line| line.strip_prefix("data-dir:"));
+    original
+        .and_then(Distribution::of_data_directory)
+        .or_else(|| Distribution::of_data_directory(std::path::absolute(directory).ok()?.to_str()?))
 }
 
 /// Replays the log, if there is an etcd, and writes the result to `draft`.
@@ -145,10 +206,10 @@ async fn attempt(
         let stage = move |watch: Watch<'_>| salvage.stage(&staged, watch).map(|_| salvage);
         salvage = blocking(printer, stage).await?;
         let _progress = printer.progress("replaying the log", None);
-        replay(etcd, &directory).await.map_err(|cause| {
+        etcd::replay(etcd, &directory).await.map_err(|cause| {
             ShownError::failed(format!("\"{}\" cannot replay the log", etcd.display()))
                 .caused_by(cause)
-                .hinted("name an etcd of the cluster's version with `--etcd-binary FILE`")
+                .hinted(etcd::download_hint(salvage.cluster_version()))
         })?;
         replayed = Some(directory.join(STAGED_DATABASE));
     }
@@ -160,40 +221,24 @@ async fn attempt(
     .await
 }
 
-/// Runs etcd in the staged directory until it has committed the whole log.
-async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
-    let log = directory.join("etcd.log");
-    let mut command = tokio::process::Command::new(etcd);
-    // The user's own settings could point it at the real data, or open a port.
-    let names = std::env::vars_os().map(|(name, _)| name);
-    let settings = names.filter(|name| name.as_encoded_bytes().starts_with(b"ETCD_"));
-    for name in settings.filter(|name| name != "ETCD_UNSUPPORTED_ARCH") {
-        command.env_remove(name);
-    }
-    let mut child = command
-        .arg("--data-dir=.")
-        .args(REPLAY_FLAGS)
-        .current_dir(directory)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(std::fs::File::create(&log)?)
-        .kill_on_drop(true)
-        .spawn()?;
-    // A single look can catch a page of a transaction that is not committed yet.
-    let mut was_replayed = false;
-    while child.try_wait()?.is_none() {
-        let is_replayed = is_replayed(&directory.join(STAGED_DATABASE));
-        if std::mem::replace(&mut was_replayed, is_replayed) && is_replayed {
-            return child.kill().await;
+/// Ends at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
+/// leave the private directory behind when there is no terminal.
+async fn hung_up() {
+    #[cfg(target_os = "linux")]
+    {
+        use tokio::signal::unix::{SignalKind, signal};
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = status
+            .lines()
+            .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+        if ignored.is_some_and(|signals| signals & 1 == 0)
+            && let Ok(mut hangup) = signal(SignalKind::hangup())
+        {
+            hangup.recv().await;
+            return;
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let output = String::from_utf8_lossy(&std::fs::read(log)?).into_owned();
-    let reason = node::fatal_line(output.lines());
-    let reason = reason.or_else(|| output.lines().next().map(str::to_owned));
-    Err(io::Error::other(reason.unwrap_or_else(|| {
-        "it exited without a message".to_owned()
-    })))
+    std::future::pending().await
 }
 
 /// Runs `work` on another thread, so that Ctrl-C is noticed, and shows its progress.
@@ -217,13 +262,25 @@ fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
 fn text(report: &Report<'_>) -> String {
     let mut lines = report.summary.table();
     lines.push(String::new());
+    if report.needs_etcd {
+        lines.push("There is no etcd in PATH, so the log was not replayed. `--etcd-binary` gives a better result.".to_owned());
+    }
     lines.extend(report.summary.claims());
     lines.extend((report.review_file.iter()).map(|path| report.summary.review_advice(path)));
     lines.extend(report.snapshot.map(|path| {
         format!(
-            "\nWrote {}, with a bumped and compacted revision. Restore it like any other snapshot, and keep the damaged files until the cluster works.",
+            "\nWrote {}, with a bumped and compacted revision. Keep the damaged files until the cluster works.",
             path.display()
         )
     }));
+    if let Some(restore) = &report.restore {
+        lines.push(restore.text.clone());
+        lines.extend(
+            restore
+                .commands
+                .iter()
+                .map(|command| format!("  $ {command}")),
+        );
+    }
     lines.join("\n")
 }

@@ -12,9 +12,11 @@ mod openshift;
 mod operator;
 mod procedures;
 pub mod rancher;
+mod restore;
 mod rke1;
 mod situation;
 mod talos;
 
 pub use procedures::{MemberProcedures, Procedures};
+pub use restore::restore_snapshot;
 pub use situation::{Names, Repair, Vacancy};

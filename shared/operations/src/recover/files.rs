@@ -94,7 +94,9 @@ pub(crate) async fn list(workspace: &Workspace) -> Result<Listing, ShownError> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
             let is_snapshot = name.ends_with(".snap") || name.ends_with(".snap.db");
-            if is_plain && (name == "db" || is_snapshot || segment_name(&name).is_some()) {
+            // An interrupted defragmentation leaves a copy, which a salvage can use.
+            let is_database = name == "db" || name.starts_with("db.tmp");
+            if is_plain && (is_database || is_snapshot || segment_name(&name).is_some()) {
                 listing.insert(
                     format!("{kind}/{name}"),
                     (format!("{directory}/{name}"), metadata),

@@ -32,4 +32,5 @@ mod workspace;
 
 pub(crate) use forced::unreplicated_writes;
 pub use operation::Recovery;
+pub use programs::{etcd_download, version_in};
 pub use record::Choices;

@@ -104,6 +104,7 @@ impl Recovery {
             replays: source.log.is_some() || source.base != BaseData::Snapshot,
             peers_use_tls,
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
+            oldest_etcd: self.oldest_etcd(source, evidence.base(source)),
         };
         self.programs = Programs::find(self.first(), &self.record.choices, needs).await?;
         Ok(())

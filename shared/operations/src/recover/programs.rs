@@ -11,6 +11,7 @@ use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
 use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
 use engine::Failure;
 use node::{fatal_line, log_message};
+use salvage::MinorVersion;
 
 use super::member::Member;
 use super::record::Choices;
@@ -62,6 +63,8 @@ pub(crate) struct Needs {
     pub peers_use_tls: bool,
     /// Whether the replayed part of the log adds a learner.
     pub replays_a_learner: bool,
+    /// An older etcd would misread the authentication data in the log.
+    pub oldest_etcd: Option<MinorVersion>,
 }
 
 /// A program on the node, or one that is sent along and runs from memory.
@@ -155,7 +158,7 @@ fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
 }
 
 /// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
-fn version_in(text: &str) -> Option<Version> {
+pub fn version_in(text: &str) -> Option<Version> {
     let lines = text.lines().filter(|line| line.starts_with("etcd"));
     lines
         .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
@@ -220,6 +223,9 @@ async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Prog
             "check that its image or binary is present on the node",
         ));
     };
+    if let Some(refusal) = too_old(member.name(), own, needs.oldest_etcd) {
+        return refuse(refusal);
+    }
     let fixed = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
     let fixed = |version| fixed(version).filter(|_| needs.replays_a_learner);
     for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
@@ -236,6 +242,20 @@ async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Prog
         false => format!("the log adds a learner, and etcd {own} on {name} cannot replay that"),
     };
     refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
+}
+
+/// The first member has the oldest etcd, so it can be older than the one that wrote the log.
+fn too_old(name: &str, own: Version, oldest: Option<MinorVersion>) -> Option<Refusal> {
+    let oldest = oldest.filter(|oldest| MinorVersion(own.major, own.minor) < *oldest)?;
+    Some(Refusal::new(
+        RefusalId::NoRestoreTool,
+        format!(
+            "the log holds authentication requests of etcd {oldest}, and etcd {own} on {name} would misread them, which can empty a password"
+        ),
+        format!(
+            "change the image or binary of {name} to etcd {oldest}, and run this command again"
+        ),
+    ))
 }
 
 /// The replay must not reach an old member. Where root cannot create a network namespace, as in a
@@ -269,14 +289,21 @@ async fn isolate(
     })
 }
 
+/// Returns the command that downloads a Linux release of etcd, and the directory that it creates.
+pub fn etcd_download(version: Version, architecture: &str) -> (String, String) {
+    let release = format!("etcd-v{version}-linux-{architecture}");
+    let command = format!(
+        "curl -fL https://github.com/etcd-io/etcd/releases/download/v{version}/{release}.tar.gz | tar xz"
+    );
+    (command, release)
+}
+
 fn download(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
-    let release = format!("etcd-v{version}-linux-amd64");
+    let (command, release) = etcd_download(version, "amd64");
     let remedy = format!(
         "download etcd's Linux release to this machine (arm64 for ARM nodes), then run this command again with `{flag} {release}/{program}`"
     );
-    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with([format!(
-        "curl -fL https://github.com/etcd-io/etcd/releases/download/v{version}/{release}.tar.gz | tar xz"
-    )])
+    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with([command])
 }
 
 /// The file that the user gave, or else the programs in the member's image and on its node.
@@ -344,6 +371,19 @@ async fn from_image(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_etcd_that_would_empty_a_password_is_refused() {
+        let refusal = |minor, oldest| too_old("cp1", Version::new(3, minor, 23), oldest);
+        let hashed = Some(salvage::HASHES_PASSWORDS);
+        assert!(
+            refusal(4, hashed)
+                .unwrap()
+                .remedy
+                .contains("cp1 to etcd 3.5")
+        );
+        assert!(refusal(5, hashed).is_none() && refusal(4, None).is_none());
+    }
 
     #[test]
     fn a_restore_tool_must_be_as_new_as_the_server() {

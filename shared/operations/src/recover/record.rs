@@ -23,6 +23,8 @@ pub struct Choices {
     pub destroyed: Vec<String>,
     #[serde(default)]
     pub salvage: bool,
+    #[serde(default)]
+    pub auth_was_off: bool,
     pub accept_data_loss: bool,
     pub etcdutl: Option<PathBuf>,
     pub etcd_binary: Option<PathBuf>,

@@ -13,7 +13,7 @@ use cluster::machine::{Machine, Socket};
 use diagnosis::model::ProbeErrorKind;
 use diagnosis::recovery::{BaseData, Database, Source};
 use etcd_files::{ChangeKind, DatabaseSummary};
-use salvage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
+use salvage::{HASHES_PASSWORDS, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
 
 use super::Recovery;
 use super::programs::failure;
@@ -31,6 +31,15 @@ impl Recovery {
             changes.find(|c| c.kind == ChangeKind::AddLearner && c.position.index > start.index)
         };
         source.log.and_then(adds_learner).is_some()
+    }
+
+    /// The oldest etcd that reads every replayed entry of `source` correctly, if there is a limit.
+    pub(crate) fn oldest_etcd(&self, source: Source, base: Database) -> Option<MinorVersion> {
+        if source.base == BaseData::Salvaged {
+            return Some(self.salvage()?.oldest_etcd());
+        }
+        let replay = self.members[source.log?].files.log()?.replay.as_ref()?;
+        (replay.last_hashed_password? > base.applied_index).then_some(HASHES_PASSWORDS)
     }
 
     /// Replays the source and leaves the result in the scratch directory. Returns its check and revision.

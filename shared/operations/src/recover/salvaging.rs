@@ -9,7 +9,9 @@ use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, Lineage, SalvageFacts};
 use engine::{Failure, refuse};
-use salvage::{Case, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageError, Summary, Watch};
+use salvage::{
+    Case, Options, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageError, Summary, Watch,
+};
 
 use super::Recovery;
 use super::evidence::listed;
@@ -32,7 +34,11 @@ impl Recovery {
         if paths.is_empty() {
             return Ok(());
         }
-        let read = move |watch: Watch<'_>| Ok(Salvage::read(&paths, Replay::Possible, watch));
+        let options = Options {
+            replay: Replay::Possible,
+            auth_was_off: self.record.choices.auth_was_off,
+        };
+        let read = move |watch: Watch<'_>| Ok(Salvage::read(&paths, options, watch));
         self.salvage = Some(match self.salvaging(read).await? {
             Ok(salvage) => Ok(salvage),
             Err(error) => Err(refusal_of(error)?),
@@ -82,9 +88,21 @@ impl Recovery {
             salvage.write_review(path)?;
         }
         Ok(Salvaged {
-            summary,
+            summary: self.with_member_names(summary),
             review_file,
         })
+    }
+
+    /// Replaces the paths of the temporary copies, which mean nothing to the user.
+    fn with_member_names(&self, mut summary: Summary) -> Summary {
+        for omission in &mut summary.omissions {
+            for member in &self.members {
+                if let Ok(file) = Path::new(&omission.file).strip_prefix(&member.files.directory) {
+                    omission.file = format!("member/{} of {}", file.display(), member.name());
+                }
+            }
+        }
+        summary
     }
 
     /// Replaces a refusal of the source by the reason that the salvage failed, or adds the command
@@ -137,7 +155,11 @@ impl Recovery {
         }
         evidence.salvage = Some(facts(&salvage, &summary));
         if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
-            let sentence = format!("{}. {}", refusal.sentence, summary.claims().join(" "));
+            let sentence = format!(
+                "{}. {}",
+                refusal.sentence,
+                self.with_member_names(summary).claims().join(" ")
+            );
             return refuse(Refusal {
                 sentence: sentence.trim_end_matches('.').to_owned(),
                 ..refusal
@@ -207,7 +229,7 @@ fn facts(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
         members: salvage.members().iter().map(listed).collect(),
         is_complete: summary.case == Case::Complete,
         missing_revisions: summary.missing_revisions,
-        leaves_out_writes: summary.writes_left_out > 0,
+        leaves_out_writes: !summary.omissions.is_empty(),
     }
 }
 
@@ -219,7 +241,12 @@ fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
             "the files to salvage belong to different clusters, or record different histories",
             "salvage the files of one member with `--source NAME`, and use only a snapshot of this cluster",
         )),
-        SalvageError::AuthUnreadable | SalvageError::NoRecords => Ok(Refusal::new(
+        SalvageError::AuthUnreadable { was_on: false } => Ok(Refusal::new(
+            RefusalId::NoSource,
+            error.to_string(),
+            "if this cluster did not use `etcdctl auth enable`, add `--auth-was-off`. Otherwise, add a backup with `--snapshot FILE`",
+        )),
+        SalvageError::AuthUnreadable { .. } | SalvageError::NoRecords => Ok(Refusal::new(
             RefusalId::NoSource,
             error.to_string(),
             "add a backup with `--snapshot FILE`. Without `--salvage`, that backup is restored alone",

@@ -5,11 +5,15 @@ use std::io;
 use std::path::Path;
 
 use etcd_files::format::{
-    BranchElement, BucketHeader, LeafElement, PageHeader, PageKind, USUAL_PAGE_BYTES, Window,
-    read_metas,
+    BranchElement, BucketHeader, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind,
+    USUAL_PAGE_BYTES, Window, misplaced_element, read_metas,
 };
 use etcd_files::{FileSource, Meta, Source as _};
 
+use crate::overflow::own_header;
+
+/// The pages that are read for each possible page size.
+const SAMPLED_PAGES: u64 = 2048;
 /// No real tree is this deep, but a damaged one can contain a cycle.
 const MAX_DEPTH: usize = 32;
 /// The most bytes that are read as one page, whose header may be wrong.
@@ -34,7 +38,8 @@ impl Bolt {
         let metas = read_metas(&source).into_iter().flatten();
         let meta = metas.max_by_key(|meta| meta.txid);
         Ok(Self {
-            page_bytes: meta.map_or(USUAL_PAGE_BYTES, |meta| meta.page_size).into(),
+            page_bytes: meta
+                .map_or_else(|| likely_page_bytes(&source), |meta| meta.page_size.into()),
             source,
             meta,
         })
@@ -79,6 +84,26 @@ impl Bolt {
     }
 }
 
+/// The page size at which the most pages carry their own number.
+fn likely_page_bytes(source: &FileSource) -> u64 {
+    let headers = |page_bytes: &u64| {
+        let pages = source.len() / page_bytes;
+        let sample = (2..pages).step_by((pages / SAMPLED_PAGES) as usize | 1);
+        let has_header = |page: &u64| {
+            let mut bytes = [0; PAGE_HEADER_BYTES];
+            source.read_exact_at(page * page_bytes, &mut bytes).is_ok()
+                && own_header(&bytes, *page).is_some()
+        };
+        sample.filter(has_header).count()
+    };
+    let usual = u64::from(USUAL_PAGE_BYTES);
+    (0..=4)
+        .rev()
+        .map(|shift| usual << shift)
+        .max_by_key(headers)
+        .unwrap_or(usual)
+}
+
 struct Walk<'a> {
     window: Window<'a>,
     page_bytes: u64,
@@ -103,6 +128,9 @@ impl Walk<'_> {
         if header.kind() != PageKind::Branch {
             return visit_leaf(page, node, &mut self.last_key, self.visit);
         }
+        if misplaced_element(node, header.count).is_some() {
+            return Err(damaged(page));
+        }
         let children = (0..header.count).map(|index| BranchElement::parse(node, index));
         let children: Option<Vec<_>> = children.collect();
         for element in children.ok_or_else(|| damaged(page))? {
@@ -113,18 +141,17 @@ impl Walk<'_> {
 }
 
 fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) -> io::Result<()> {
-    let header = PageHeader::parse(node).filter(|header| header.kind() == PageKind::Leaf);
-    let mut end = 0;
+    let header = PageHeader::parse(node).filter(|header| {
+        header.kind() == PageKind::Leaf && misplaced_element(node, header.count).is_none()
+    });
     for index in 0..header.ok_or_else(|| damaged(page))?.count {
-        let element = LeafElement::parse(node, index).filter(|element| element.key_at >= end);
-        let element = element.ok_or_else(|| damaged(page))?;
+        let element = LeafElement::parse(node, index).ok_or_else(|| damaged(page))?;
         let record = element.record(node).ok_or_else(|| damaged(page))?;
         let (key, value) = record.split_at(element.key_bytes as usize);
         if key <= last_key.as_slice() {
             return Err(damaged(page));
         }
         key.clone_into(last_key);
-        end = element.end();
         visit(key, value)?;
     }
     Ok(())

@@ -7,7 +7,7 @@ use db_report::{
     CheckOptions, FilesReport, InspectOptions, SnapshotVerifier, check_file, check_source, inspect,
     wal_identity_of,
 };
-use salvage::{Replay, STAGED_DATABASE, Salvage};
+use salvage::{Options, Replay, STAGED_DATABASE, Salvage};
 
 use super::{demands, mend};
 
@@ -129,8 +129,12 @@ fn rebuild(path: &Path) {
     };
     let output = tempfile::tempdir().unwrap();
     for replay in [Replay::Possible, Replay::Impossible] {
+        let choices = Options {
+            replay,
+            auth_was_off: true,
+        };
         // A refusal is an answer too.
-        let Ok(mut salvage) = Salvage::read(&[path.to_owned()], replay, &|_| ()) else {
+        let Ok(mut salvage) = Salvage::read(&[path.to_owned()], choices, &|_| ()) else {
             continue;
         };
         if salvage.needs_replay() {

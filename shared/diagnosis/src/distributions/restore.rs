@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! How to restore a snapshot when only the path of the data directory is known.
+
+use base::shell::quote;
+
+use crate::model::{Distribution, Remedy};
+
+impl Distribution {
+    /// Recognizes the default data directories that only one distribution uses.
+    pub fn of_data_directory(path: &str) -> Option<Self> {
+        let known = [
+            ("/k3s/server/db", Self::K3s),
+            ("/rke2/server/db", Self::Rke2),
+            ("/k0s/etcd", Self::K0s),
+        ];
+        known
+            .into_iter()
+            .find_map(|(part, owner)| path.contains(part).then_some(owner))
+    }
+}
+
+/// `file` must be an absolute path, because RKE2 and k3s change their working directory.
+pub fn restore_snapshot(distribution: Option<Distribution>, file: &str) -> Remedy {
+    let file = quote(file);
+    match distribution {
+        Some(owner @ (Distribution::K3s | Distribution::Rke2)) => {
+            let program = owner.name().to_lowercase();
+            Remedy::new(
+                format!(
+                    "If Rancher provisioned these nodes, restore it in Rancher. Otherwise, stop {program} on every \
+                     server, and run this command on one of them, with the other flags and variables of its unit. \
+                     Then start that server, and join the others again with their etcd directories moved aside."
+                ),
+                [format!(
+                    "sudo {program} server --cluster-reset --server= --etcd-s3=false --cluster-reset-restore-path={file}"
+                )],
+            )
+        }
+        // These are the settings of `pkg/backup/etcd_unix.go` in k0s.
+        Some(Distribution::K0s) => Remedy::new(
+            "`k0s restore` needs a whole backup archive. Instead, stop k0s on every controller, and move \
+             /var/lib/k0s/etcd aside. Run this command on one controller with its peer ADDRESS, and give the new \
+             directory the owner of the old one. Then start that controller, and join the others again.",
+            [format!(
+                "sudo etcdutl snapshot restore {file} --data-dir /var/lib/k0s/etcd --name \"$(hostname)\" \
+                 --initial-cluster \"$(hostname)=https://ADDRESS:2380\" --initial-advertise-peer-urls https://ADDRESS:2380"
+            )],
+        ),
+        _ => Remedy::new(
+            "The directory does not show which distribution it belongs to. Any restore command for etcd snapshots \
+             accepts the file. With kubeadm, RKE1 or systemd, this command shows the plan for the restore.",
+            [format!(
+                "kubectl etcd-replace recover --dry-run --snapshot {file} --ssh USER@NODE"
+            )],
+        ),
+    }
+}

@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the authentication data of the base, and checks that the result ends with that of the cluster.
+
+use std::cmp::Reverse;
+use std::ops::{Range, RangeInclusive};
+
+use crate::anchors::Anchor;
+use crate::buckets::{BucketList, SmallBuckets, Trust};
+use crate::database::Database;
+use crate::error::SalvageError;
+use crate::input::Inputs;
+use crate::log::{Entry, Log};
+use crate::omissions::highest_index;
+use crate::request::Request;
+
+/// Authentication needs a root user, and adding one raises the revision of its data above this.
+const REVISION_WITHOUT_USERS: u64 = 1;
+
+/// What is known about the authentication data of a base.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum AuthState {
+    /// It was the cluster's data at this index.
+    At(u64),
+    /// It was the cluster's data at an unknown time.
+    Outdated,
+    #[default]
+    Lost,
+}
+
+struct Candidate<'a> {
+    list: &'a BucketList,
+    buckets: SmallBuckets,
+    database: &'a Database,
+}
+
+impl Candidate<'_> {
+    /// In etcd 3.4, each member hashes a password itself, so the hashes of two files can differ.
+    fn agrees_with(&self, other: &Self) -> bool {
+        let [ours, theirs] = [self, other].map(|copy| copy.buckets.get("authUsers"));
+        let has_same_users = match std::ptr::eq(self.database, other.database) {
+            true => ours == theirs,
+            false => ours.keys().eq(theirs.keys()),
+        };
+        has_same_users
+            && is_same_version(self, other)
+            && self.buckets.get("authRoles") == other.buckets.get("authRoles")
+    }
+}
+
+fn candidates(database: &Database) -> impl Iterator<Item = Candidate<'_>> {
+    let all = database.lists.iter().map(|list| Candidate {
+        list,
+        database,
+        buckets: list.small_buckets(&database.bolt),
+    });
+    all.filter(|candidate| candidate.buckets.has_auth_data())
+}
+
+/// Chooses among copies that must be equal, of which the most trusted comes first. A value can
+/// imitate any number of lists, so a majority decides only between those that a meta page names.
+fn agree(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
+    let first = copies.first()?;
+    let trust = first.list.trust.min(Trust::Previous);
+    let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
+    if trusted.clone().all(|copy| copy.agrees_with(first)) {
+        return Some(first.buckets.clone());
+    }
+    let support = |copy: &&&Candidate<'_>| {
+        copies
+            .iter()
+            .filter(|other| other.agrees_with(copy))
+            .count()
+    };
+    let winner = trusted.rev().max_by_key(support);
+    let winner =
+        winner.filter(|winner| trust == Trust::Previous && 2 * support(winner) > copies.len());
+    winner.map(|winner| winner.buckets.clone())
+}
+
+/// The positions around `applied` between which the log does not change the authentication data.
+pub(crate) fn unchanged_around(entries: &[Entry], applied: usize) -> Range<usize> {
+    let keeps = |entry: &&Entry| !entry.request.changes_auth();
+    let (before, after) = entries.split_at(applied);
+    applied - before.iter().rev().take_while(keeps).count()
+        ..applied + after.iter().take_while(keeps).count()
+}
+
+/// Finds the small buckets for a base that contains any number of entries in `applied`. Returns them
+/// with the number for which their authentication data is right.
+pub(crate) fn at(
+    inputs: &Inputs,
+    log: &Log,
+    anchors: &[Anchor],
+    applied: RangeInclusive<usize>,
+) -> Option<(usize, SmallBuckets)> {
+    let all = inputs
+        .databases
+        .iter()
+        .filter(|db| db.shares_indexes)
+        .flat_map(candidates);
+    let current = all.filter_map(|candidate| {
+        let BucketList {
+            consistent_index,
+            trust,
+            ..
+        } = *candidate.list;
+        let stored = log.count_until(consistent_index.min(log.end()))?;
+        let span = unchanged_around(&log.entries, stored);
+        let applied = stored.clamp(*applied.start(), *applied.end());
+        // An anchor is a write that took effect, so its header shows what etcd required then.
+        let write = anchors.iter().rfind(|anchor| span.contains(&anchor.entry));
+        // etcd 3.4 can commit a change of this data without its index.
+        let is_exact = consistent_index <= log.end()
+            && (span.end == log.entries.len() || write.is_some_and(|write| write.entry >= stored));
+        let (is_enabled, revision) = (
+            candidate.buckets.is_auth_enabled(),
+            candidate.buckets.auth_revision(),
+        );
+        let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
+            ..=REVISION_WITHOUT_USERS => !is_enabled,
+            sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
+        });
+        let is_credible = match trust {
+            Trust::Unlinked => is_confirmed == Some(true),
+            Trust::NamesTree => is_confirmed != Some(false) || !is_exact,
+            Trust::Previous | Trust::Current => true,
+        };
+        let rank = (
+            consistent_index <= log.end(),
+            trust,
+            consistent_index,
+            revision,
+            is_enabled,
+        );
+        (is_credible && (span.start..=span.end).contains(&applied)).then_some((
+            rank,
+            is_exact.then_some(span),
+            applied,
+            candidate,
+        ))
+    });
+    let mut current: Vec<_> = current.collect();
+    current.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let (_, span, applied, best) = current.first()?;
+    let equal = current
+        .iter()
+        .filter(|(_, other_span, _, other)| match span {
+            Some(_) => other_span == span,
+            None => is_same_version(best, other),
+        });
+    Some((
+        *applied,
+        agree(&equal.map(|(.., candidate)| candidate).collect::<Vec<_>>())?,
+    ))
+}
+
+fn is_same_version(a: &Candidate<'_>, b: &Candidate<'_>) -> bool {
+    let version = |c: &Candidate<'_>| {
+        (
+            c.buckets.auth_revision().max(REVISION_WITHOUT_USERS),
+            c.buckets.is_auth_enabled(),
+        )
+    };
+    version(a) == version(b)
+}
+
+/// The newest small buckets of `database` with their index, for a base that no log continues.
+pub(crate) fn newest(inputs: &Inputs, database: &Database) -> Option<(u64, SmallBuckets)> {
+    let mut own: Vec<_> = candidates(database)
+        .filter(|c| c.list.trust > Trust::Unlinked)
+        .collect();
+    own.sort_by_key(|c| Reverse((c.list.trust, c.list.consistent_index)));
+    let best = own.first()?;
+    let others = inputs.deciding().filter(|db| !std::ptr::eq(*db, database));
+    let others: Vec<_> = others
+        .flat_map(candidates)
+        .filter(|other| is_same_version(best, other))
+        .collect();
+    // Without a meta page, nothing shows which of two versions is real.
+    let equal = own
+        .iter()
+        .filter(|other| best.list.trust < Trust::Previous || is_same_version(best, other));
+    Some((
+        best.list.consistent_index,
+        agree(&equal.chain(&others).collect::<Vec<_>>())?,
+    ))
+}
+
+/// What the files require of the authentication data at the end of a salvage.
+#[derive(Default)]
+pub(crate) struct Requirements {
+    /// The data of a database that is ahead of the result, which replaces that of the result.
+    pub later: Option<SmallBuckets>,
+    /// Whether the data is lost, or a log shows a change that the result lacks.
+    is_lost: bool,
+    /// Whether it may have changed in entries that no file holds.
+    is_uncertain: bool,
+    /// Whether the log shows that authentication was on at its end.
+    is_logged_on: bool,
+    /// The highest revision at which a database has authentication on.
+    enabled_revision: Option<u64>,
+    /// The highest revision with which a request was sent after the result.
+    sent_revision: u64,
+    was_off: bool,
+}
+
+impl Requirements {
+    /// `off_at` is an index at which authentication is known to have been off. `was_off` is the user's statement.
+    pub fn of(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
+        let index = |state| {
+            if let AuthState::At(index) = state {
+                index
+            } else {
+                0
+            }
+        };
+        let stored = inputs
+            .databases
+            .iter()
+            .filter(|db| db.shares_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty());
+        let stored = stored
+            .filter_map(|db| newest(inputs, db).filter(|_| db.lists[0].trust >= Trust::Previous));
+        let later = stored
+            .max_by_key(|(index, _)| *index)
+            .filter(|later| matches!(state, AuthState::At(own) if later.0 > own));
+        if let Some((index, _)) = later {
+            state = AuthState::At(index);
+        }
+        let known = index(state);
+        let mut parts: Vec<_> = inputs
+            .logs
+            .iter()
+            .map(|log| (log.offset, log.end()))
+            .collect();
+        parts.sort_unstable();
+        let readable = parts.into_iter().fold(
+            known,
+            |at, (offset, end)| if offset <= at { at.max(end) } else { at },
+        );
+        // A later leader has discarded the entries of an earlier term that its own log lacks.
+        let end = inputs.logs.first().map_or(0, Log::end);
+        let unapplied = inputs
+            .logs
+            .iter()
+            .filter(|_| known < end)
+            .flat_map(|log| log.after(known));
+        let is_lost =
+            state == AuthState::Lost || unapplied.clone().any(|entry| entry.request.changes_auth());
+        let is_uncertain = state == AuthState::Outdated || readable < highest_index(inputs);
+        let mut entries = inputs
+            .logs
+            .iter()
+            .take(1)
+            .flat_map(|log| log.after(off_at).iter().rev());
+        let logged = entries.find_map(|entry| match entry.request {
+            Request::Login if known <= end => Some(true),
+            // A request to enable it can fail, so readable data overrules the request.
+            Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
+            _ => None,
+        });
+        let lists = inputs
+            .deciding()
+            .flat_map(|db| db.lists.iter().map(move |list| (db, list)));
+        let lists = lists
+            .filter(|(_, list)| list.trust > Trust::Unlinked && list.consistent_index >= off_at);
+        let enabled = lists
+            .map(|(db, list)| list.small_buckets(&db.bolt))
+            .filter(SmallBuckets::is_auth_enabled);
+        Self {
+            later: later.map(|(_, buckets)| buckets),
+            is_lost,
+            is_uncertain,
+            is_logged_on: logged == Some(true),
+            enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
+            sent_revision: unapplied.map(|entry| entry.auth_revision).fold(0, u64::max),
+            was_off,
+        }
+    }
+
+    /// Checks the data with which the result ends. `None` stands for data that the replay will change.
+    pub fn check(&self, result: Option<&SmallBuckets>) -> Result<(), SalvageError> {
+        let result = self.later.as_ref().or(result);
+        let (is_enabled, revision) =
+            result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
+        // Disabling raises the revision, so data that is on at the same revision is newer.
+        let was_on = self.is_logged_on || self.enabled_revision >= Some(revision);
+        let is_known = match is_enabled {
+            _ if result.is_none() && !self.is_lost => true,
+            true => !self.is_lost && self.sent_revision <= revision,
+            false => !was_on && (self.was_off || !(self.is_lost || self.is_uncertain)),
+        };
+        match is_known {
+            true => Ok(()),
+            false => Err(SalvageError::AuthUnreadable {
+                was_on: was_on || is_enabled,
+            }),
+        }
+    }
+}
+
+/// The index of the last write that took effect without a user, or 0.
+pub(crate) fn last_anonymous_write(log: &Log, anchors: &[Anchor]) -> u64 {
+    let last = anchors
+        .iter()
+        .rfind(|a| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS);
+    last.map_or(0, |anchor| log.offset + anchor.entry as u64 + 1)
+}

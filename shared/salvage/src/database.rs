@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! One database among the inputs, and the evidence for its trees and its lists of buckets.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+
+use etcd_files::format::read_metas;
+
+use crate::bolt::Bolt;
+use crate::buckets::{BucketList, Trust};
+use crate::keys::{Content, KeyId, Keys};
+use crate::lineage::shares_indexes;
+use crate::log::Log;
+use crate::overflow::Flaw;
+use crate::pages::{Pages, Record};
+use crate::request::Request;
+use crate::roots::{Roots, Verified};
+
+/// The lists of buckets that are kept for one file. bbolt reuses their pages within a few commits.
+const MAX_LISTS: usize = 256;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A file in a data directory.
+    Member,
+    /// A snapshot that the leader sent to this member.
+    Received,
+    /// A database that the user named without its directory.
+    Single,
+    /// A snapshot with a checksum.
+    Backup { is_intact: bool },
+}
+
+pub(crate) struct Database {
+    pub path: PathBuf,
+    pub kind: Kind,
+    /// Identifies its member. All files of one member share one vote.
+    pub voter: u64,
+    pub bolt: Bolt,
+    pub pages: Pages,
+    /// Whether it passed the check of `kubectl etcd-health db`.
+    pub is_sound: bool,
+    /// The most trusted first, and then the newest.
+    pub lists: Vec<BucketList>,
+    pub verified: Verified,
+    /// Whether its raft indexes are those of the logs. A restore starts them again.
+    pub shares_indexes: bool,
+}
+
+/// What the logs contribute to the verification of a database.
+pub(crate) struct LogEvidence<'a> {
+    logs: &'a [Log],
+    /// The members that wrote the logs.
+    owners: &'a [u64],
+    /// The index of the first entry with each put.
+    puts: HashMap<(KeyId, Content), u64>,
+    compactions: Vec<i64>,
+}
+
+impl<'a> LogEvidence<'a> {
+    pub fn of(logs: &'a [Log], owners: &'a [u64]) -> Self {
+        let (mut puts, mut compactions) = (HashMap::new(), Vec::new());
+        for (index, entry) in logs.iter().flat_map(Log::indexed) {
+            for put in entry.request.puts() {
+                let first = puts.entry(put).or_insert(index);
+                *first = index.min(*first);
+            }
+            if let Request::Compact { revision } = entry.request {
+                compactions.push(revision);
+            }
+        }
+        Self {
+            logs,
+            owners,
+            puts,
+            compactions,
+        }
+    }
+
+    fn index_of(&self, record: &Record) -> u64 {
+        let index = self.puts.get(&(record.key, record.content));
+        index
+            .copied()
+            .filter(|_| !record.revision.is_tombstone)
+            .unwrap_or(0)
+    }
+}
+
+impl Database {
+    pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &Keys) {
+        let logged_at: Vec<_> = self
+            .pages
+            .records
+            .iter()
+            .map(|r| evidence.index_of(r))
+            .collect();
+        self.forget_pages(&self.pages_inside((0..logged_at.len()).filter(|at| logged_at[*at] > 0)));
+        self.read_lists(evidence.owners);
+        let roots = Roots {
+            pages: &self.pages,
+            lists: &self.lists,
+            logged_at: &logged_at,
+            compactions: &evidence.compactions,
+            key_count: keys.count(),
+            is_sound: self.is_sound,
+            has_meta: self.bolt.meta.is_some(),
+        };
+        self.verified = roots.verify();
+        if self.last_lists().next().is_some() {
+            self.forget_pages(&self.pages_inside(self.verified.tree.records()));
+        }
+        for list in &mut self.lists {
+            if list
+                .key_root
+                .is_some_and(|root| self.verified.roots.contains(&root))
+            {
+                list.trust = list.trust.max(Trust::NamesTree);
+            }
+        }
+        self.lists.retain(|list| {
+            list.trust > Trust::Unlinked
+                || lists_any(list, &self.bolt, evidence.owners) == Some(true)
+        });
+        // Free pages can hold lists from before a restore, whose indexes are higher.
+        let end = evidence.logs.iter().map(Log::end).max().unwrap_or(u64::MAX);
+        self.lists.sort_by_key(|list| {
+            Reverse((
+                list.trust,
+                list.consistent_index <= end,
+                list.consistent_index,
+            ))
+        });
+        self.shares_indexes = shares_indexes(self, &logged_at, evidence.logs);
+    }
+
+    /// The pages that lie inside the values of these records, although they have a header.
+    fn pages_inside(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
+        let records = records
+            .map(|at| &self.pages.records[at])
+            .filter(|record| record.flaw == Flaw::Likely);
+        records
+            .flat_map(|record| record.inner_pages(self.bolt.page_bytes))
+            .collect()
+    }
+
+    fn forget_pages(&mut self, pages: &BTreeSet<u64>) {
+        self.pages.nodes.retain(|page, _| !pages.contains(page));
+        self.pages.bucket_lists.retain(|page| !pages.contains(page));
+        self.lists.retain(|list| !pages.contains(&list.page));
+    }
+
+    fn read_lists(&mut self, owners: &[u64]) {
+        let metas = read_metas(&self.bolt.source);
+        let trust = |page: u64| match self.bolt.meta {
+            Some(meta) if meta.root.root == page => Trust::Current,
+            _ if metas.iter().flatten().any(|meta| meta.root.root == page) => Trust::Previous,
+            _ => Trust::Unlinked,
+        };
+        self.pages
+            .bucket_lists
+            .sort_by_key(|page| Reverse(trust(*page)));
+        let pages = self.pages.bucket_lists.iter();
+        let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
+        self.lists = lists.take(MAX_LISTS).collect();
+        // The log names its member, so a list without that member is older than it, or imitated.
+        if self.lists_any(owners) == Some(true) {
+            self.lists.retain(|list| {
+                lists_any(list, &self.bolt, owners).unwrap_or(list.trust > Trust::Unlinked)
+            });
+        }
+        self.is_sound &= self
+            .lists
+            .first()
+            .is_some_and(|list| list.trust == Trust::Current);
+    }
+
+    /// Whether a version of its member list has one of these members, if any version is readable.
+    pub fn lists_any(&self, members: &[u64]) -> Option<bool> {
+        self.lists
+            .iter()
+            .filter_map(|list| lists_any(list, &self.bolt, members))
+            .max()
+    }
+
+    /// The lists that can belong to its last commit, if the verified tree ends with that commit.
+    pub fn last_lists(&self) -> impl Iterator<Item = &BucketList> {
+        let tree = &self.verified.tree;
+        self.lists.iter().filter(|list| {
+            let is_empty = self.is_sound && self.verified.highest_revision == 1;
+            (is_empty || (tree.has_end && list.key_root == Some(tree.root)))
+                && (list.trust == Trust::Current || self.bolt.meta.is_none())
+        })
+    }
+
+    /// The revision at the end of its verified tree.
+    pub fn revision(&self) -> i64 {
+        let last = self
+            .verified
+            .tree
+            .pieces
+            .last()
+            .map_or(1, |piece| piece.until.main - 1);
+        last.min(self.verified.highest_revision)
+    }
+
+    pub fn is_backup(&self) -> bool {
+        matches!(self.kind, Kind::Backup { .. })
+    }
+
+    /// Whether its checksum proves that some byte has changed.
+    pub fn is_altered(&self) -> bool {
+        self.kind == Kind::Backup { is_intact: false }
+    }
+}
+
+fn lists_any(list: &BucketList, bolt: &Bolt, members: &[u64]) -> Option<bool> {
+    let ids = list.small_buckets(bolt).member_ids();
+    let is_listed = |id: &u64| ids.contains(&format!("{id:x}").into_bytes());
+    (!ids.is_empty()).then(|| members.iter().any(is_listed))
+}

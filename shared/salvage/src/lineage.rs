@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides whether the raft indexes of two files can be compared. A restore starts the indexes again
+//! and can keep the cluster id and the member ids, so only the content of the files shows that.
+
+use crate::buckets::Trust;
+use crate::database::{Database, Kind};
+use crate::keys::LeaseId;
+use crate::log::Log;
+
+/// A backup that is ahead of a log must hold one of this many last puts. Clients repeat some puts
+/// after a restore, so a match elsewhere in the log is not enough.
+const LAST_PUTS: usize = 16;
+
+/// Whether `database` belongs to the history that `logs` record. `logged_at` has the index of the
+/// first entry that puts each of its records, or 0.
+pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log]) -> bool {
+    let list = database
+        .lists
+        .first()
+        .filter(|list| list.trust > Trust::Unlinked);
+    let Some((list, best)) = list.zip(logs.first()) else {
+        return true;
+    };
+    let index = list.consistent_index;
+    // A put with a lease can fail, or expire, without any other sign.
+    let puts = best
+        .indexed()
+        .filter(|(_, entry)| entry.request.puts().any(|put| put.1.lease == LeaseId::NONE));
+    let puts: Vec<_> = puts.map(|(index, _)| index).collect();
+    let has_applied_puts = puts.first().is_some_and(|first| *first <= index);
+    let is_ahead = index > best.end().max(best.commit);
+    let last_logged = logged_at.iter().copied().fold(0, u64::max);
+    match database.kind {
+        Kind::Received => true,
+        // Operators also copy an old database into a data directory.
+        Kind::Member if best.is_restored => last_logged > 0 || !(is_ahead || has_applied_puts),
+        Kind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
+        _ if index > best.end() => {
+            let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
+            recent.is_some_and(|recent| last_logged >= *recent) && !(best.is_restored && is_ahead)
+        }
+        _ => {
+            let mut records = database.verified.tree.records();
+            let newest = records.rfind(|at| !database.pages.records[*at].revision.is_tombstone);
+            newest.is_some_and(|at| (1..=index).contains(&logged_at[at]))
+                || (!database.is_backup() && !database.is_sound && last_logged > 0)
+                || (index >= best.offset && !has_applied_puts && !best.is_restored)
+        }
+    }
+}
+
+/// A leader writes only one entry for each index, and a committed entry is never replaced.
+pub(crate) fn contradict(a: &Log, b: &Log) -> bool {
+    a.indexed().any(|(index, own)| {
+        b.entry(index).is_some_and(|other| {
+            other.checksum != own.checksum
+                && (own.request.is_replayed() || other.request.is_replayed())
+                && (other.term == own.term || index <= a.commit.min(b.commit))
+        })
+    })
+}
+
+/// Whether two logs are parts of one, or have a request in common. Each request has a unique id.
+pub(crate) fn are_related(a: &Log, b: &Log) -> bool {
+    a.directory == b.directory
+        || a.indexed().any(|(index, own)| {
+            own.request.is_replayed()
+                && b.entry(index)
+                    .is_some_and(|other| other.checksum == own.checksum)
+        })
+}

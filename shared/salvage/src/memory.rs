@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Estimates the memory that a salvage needs, because a failed allocation aborts without a message.
+
+use std::fs::read_to_string;
+use std::path::Path;
+
+use crate::error::SalvageError;
+use crate::keys::Keys;
+
+/// The sizes of all structures that exist for each item at the peak, with their spare capacity.
+pub(crate) const RECORD_BYTES: usize = 170;
+pub(crate) const WRITE_BYTES: usize = 300;
+const KEY_BYTES: u64 = 200;
+
+pub(crate) struct Memory {
+    available_bytes: u64,
+    used_bytes: u64,
+}
+
+impl Memory {
+    /// Only Linux reports its limits. On other systems, the memory counts as unlimited.
+    pub fn available() -> Self {
+        let address_space = number("/proc/self/limits", "Max address space");
+        let mapped = number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;
+        let swap = number("/proc/meminfo", "SwapFree:").unwrap_or(0);
+        let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+        let group = groups.lines().find_map(|line| line.strip_prefix("0::/"));
+        let group = Path::new("/sys/fs/cgroup").join(group.unwrap_or_default());
+        let limits = [
+            address_space.map(|limit| limit.saturating_sub(mapped)),
+            number("/proc/self/limits", "Max data size"),
+            number("/proc/meminfo", "MemAvailable:").map(|free| (free + swap) << 10),
+            number("/sys/fs/cgroup/memory/memory.limit_in_bytes", ""),
+        ];
+        let of_groups = group
+            .ancestors()
+            .map(|group| number(group.join("memory.max"), ""));
+        Self {
+            available_bytes: of_groups.chain(limits).flatten().fold(u64::MAX, u64::min),
+            used_bytes: 0,
+        }
+    }
+
+    /// Adds `bytes` to the estimate, and fails if that and `keys` no longer fit.
+    pub fn reserve(&mut self, bytes: usize, keys: &Keys) -> Result<(), SalvageError> {
+        self.used_bytes += bytes as u64;
+        let available_bytes = self.available_bytes;
+        match self.used_bytes + keys.count() as u64 * KEY_BYTES + keys.name_bytes {
+            needed if needed > available_bytes => {
+                Err(SalvageError::OutOfMemory { available_bytes })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The first number on the line that begins with `label`.
+fn number(path: impl AsRef<Path>, label: &str) -> Option<u64> {
+    let text = read_to_string(path).ok()?;
+    let rest = text.lines().find_map(|line| line.strip_prefix(label))?;
+    rest.split_whitespace().next()?.parse().ok()
+}

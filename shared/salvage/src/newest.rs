@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the newest record of each key. An unconfirmed record only fills a gap: it never replaces or
+//! deletes a confirmed one.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::copies::{Dispute, Found, Skipped, Source};
+use crate::history::History;
+use crate::keys::{KeyId, Keys};
+use crate::overflow::Flaw;
+use crate::pages::Record;
+use crate::review::Doubt;
+
+pub(crate) struct Newest<'a> {
+    /// The newest usable record of each key, by its id.
+    pub records: Vec<Option<Found<'a>>>,
+    /// The revision of a damaged record that is newer than that.
+    pub torn: HashMap<KeyId, i64>,
+    /// Each of these makes the result incomplete.
+    pub doubts: BTreeMap<KeyId, Doubt>,
+    /// The records that may be newer, but lack the evidence to go into the database.
+    pub withheld: BTreeMap<KeyId, &'a Record>,
+}
+
+impl<'a> Newest<'a> {
+    pub fn at(revision: i64, history: &History<'a>, keys: &Keys, is_complete: bool) -> Self {
+        let mut newest = Self {
+            records: vec![None; keys.count()],
+            torn: HashMap::new(),
+            doubts: BTreeMap::new(),
+            withheld: BTreeMap::new(),
+        };
+        let mut lasting: Vec<_> = history
+            .primary
+            .verified
+            .ambiguous
+            .iter()
+            .map(|key| (*key, Doubt::Disputed))
+            .collect();
+        for found in history
+            .found
+            .iter()
+            .take_while(|found| found.record.revision.main <= revision)
+        {
+            let record = found.record;
+            if is_complete && found.is_confirmed() {
+                // A compaction keeps the record that a later one updates or deletes.
+                let is_uncompacted =
+                    record.revision.main > history.compact_revision && record.bytes > 0;
+                if is_uncompacted
+                    && !found.is_torn
+                    && record.has_predecessor != newest.exists(record.key)
+                {
+                    lasting.push((record.key, Doubt::BrokenHistory));
+                }
+            }
+            if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
+                lasting.push((record.key, Doubt::Disputed));
+            }
+            newest.add(*found);
+        }
+        // Trees that are intact up to the compact revision must agree on the keys that exist.
+        for found in newest.records.iter_mut().flatten() {
+            if found.source == Source::Complete
+                && found.is_compacted()
+                && !found.record.revision.is_tombstone
+            {
+                found.skipped = Skipped::No;
+                lasting.push((found.record.key, Doubt::Disputed));
+            }
+        }
+        newest.doubts.extend(lasting);
+        newest
+    }
+
+    fn live(&self, key: KeyId) -> Option<Found<'a>> {
+        self.records[key.position()]
+            .filter(|found| !found.record.revision.is_tombstone && !found.is_compacted())
+    }
+
+    fn exists(&self, key: KeyId) -> bool {
+        self.live(key).is_some() || self.torn.contains_key(&key)
+    }
+
+    fn add(&mut self, found: Found<'a>) {
+        let (record, key) = (found.record, found.record.key);
+        let held = self.live(key).map(|held| held.source);
+        let may_be_current = !record.revision.is_tombstone && found.skipped != Skipped::ByTree;
+        let doubt = if found.is_torn {
+            if found.is_compacted() || found.source == Source::Fragment {
+                return;
+            }
+            self.torn.insert(key, record.revision.main);
+            Doubt::Torn
+        } else if found.source == Source::Fragment
+            && (may_be_current || held >= Some(Source::Backup))
+        {
+            if found.is_compacted() {
+                return;
+            }
+            Doubt::Withheld
+        } else if (held >= Some(Source::Logged) && !found.is_confirmed())
+            || (held == Some(Source::Complete)
+                && found.source < Source::Complete
+                && found.is_compacted())
+        {
+            Doubt::Withheld
+        } else {
+            self.records[key.position()] = Some(found);
+            self.torn.remove(&key);
+            if !may_be_current || !found.is_compacted() {
+                self.doubts.remove(&key);
+                self.withheld.remove(&key);
+                return;
+            }
+            Doubt::Withheld
+        };
+        self.doubts.insert(key, doubt);
+        if record.flaw < Flaw::Certain {
+            self.withheld.insert(key, record);
+        }
+    }
+}

@@ -1,0 +1,373 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides which tree of a file is verified.
+//!
+//! After lost writes, a meta page can lead to an old or reused page while an intact version lies
+//! elsewhere, so every branch is a candidate. A value can imitate a branch, so a candidate counts
+//! only if it links much of the file or much of what the log wrote.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use etcd_files::format::Revision;
+
+use crate::buckets::{BucketList, Trust};
+use crate::keys::KeyId;
+use crate::pages::{Node, Pages, Record};
+use crate::tree::{MAX_DEPTH, Tree};
+
+/// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
+const MAX_ROOTS: usize = 64;
+/// bbolt keeps a branch a quarter full, so more leaves than this precede an inner branch.
+const MIN_SIBLING_LEAVES: usize = 16;
+
+/// What the verified trees of one file show.
+#[derive(Default)]
+pub(crate) struct Verified {
+    /// The version that has lost the least.
+    pub tree: Tree,
+    /// Whether a verified tree links the record at each position of [`Pages::records`].
+    pub is_linked: Vec<bool>,
+    /// The roots of all verified versions.
+    pub roots: Vec<u64>,
+    pub compact_revision: i64,
+    pub highest_revision: i64,
+    /// The keys on which two versions disagree, although both are intact up to the compact revision.
+    pub ambiguous: BTreeSet<KeyId>,
+}
+
+/// The evidence below one page.
+#[derive(Clone, Copy, Default)]
+struct Weight {
+    leaves: usize,
+    /// The number of records whose put is in a log, and the highest index of such a put.
+    logged: usize,
+    last_index: u64,
+    /// Only a put repeats its revision, so only that is safe from a flipped bit.
+    highest_put: i64,
+    /// The highest revision that is missing inside a leaf.
+    compacted: i64,
+}
+
+impl Weight {
+    fn add(self, other: Self) -> Self {
+        Self {
+            leaves: self.leaves + other.leaves,
+            logged: self.logged + other.logged,
+            last_index: self.last_index.max(other.last_index),
+            highest_put: self.highest_put.max(other.highest_put),
+            compacted: self.compacted.max(other.compacted),
+        }
+    }
+}
+
+pub(crate) struct Roots<'a> {
+    pub pages: &'a Pages,
+    /// The list of the newest meta page comes first.
+    pub lists: &'a [BucketList],
+    /// For each record, the index of the first entry that puts its value, or 0.
+    pub logged_at: &'a [u64],
+    /// The revisions at which the logs request a compaction.
+    pub compactions: &'a [i64],
+    pub key_count: usize,
+    /// Whether the file passed the check of `kubectl etcd-health db`.
+    pub is_sound: bool,
+    pub has_meta: bool,
+}
+
+impl Roots<'_> {
+    pub fn verify(&self) -> Verified {
+        let mut weights = HashMap::new();
+        let roots = self.candidates(&mut weights);
+        let all = roots
+            .iter()
+            .fold(Weight::default(), |all, root| all.add(root.1));
+        let stated = self.stated_compaction(&roots);
+        let logged = self
+            .pages
+            .records
+            .iter()
+            .zip(self.logged_at)
+            .filter(|(_, index)| **index > 0);
+        let reached = logged
+            .map(|(record, _)| record.revision.main)
+            .fold(all.highest_put, i64::max);
+        // The page that records the last compaction can be lost.
+        let requested = self
+            .compactions
+            .iter()
+            .copied()
+            .filter(|at| *at <= reached && !self.is_sound);
+        let compaction = requested.fold(stated.max(all.compacted), i64::max);
+        let (in_use, children) = (self.oldest_in_use(), self.later_children());
+        let is_confirmed = |page| match self.pages.nodes.get(&page) {
+            Some(Node::Leaf { records, .. }) => {
+                records.clone().all(|at| {
+                    self.logged_at[at] > 0 || self.pages.records[at].revision.is_tombstone
+                }) && records.clone().any(|at| self.logged_at[at] > 0)
+            }
+            _ => weights.get(&page).is_some_and(|weight| weight.logged > 0),
+        };
+        let trees = roots.iter().map(|&(page, weight)| {
+            let mut tree = Tree::walk(self.pages, page, compaction);
+            if !children.contains(&page) {
+                tree.oldest = self.start_of(&tree, weight, &in_use);
+            }
+            // A commit holds whole transactions, and a compaction can remove the last of them.
+            let end = self
+                .naming(page)
+                .map(|list| list.compact_revision)
+                .max()
+                .filter(|_| tree.has_end);
+            if let Some((last, end)) = tree.pieces.last_mut().zip(end) {
+                let end = if self.is_sound || !self.has_meta {
+                    end.min(stated)
+                } else {
+                    0
+                };
+                last.until = Revision::first_of(last.until.main.max(end) + 1);
+            }
+            (tree.mend(self.pages, compaction, is_confirmed), weight)
+        });
+        let best = trees.clone().max_by_key(|(tree, weight)| {
+            let named = self
+                .naming(tree.root)
+                .map(|list| (list.trust, list.consistent_index))
+                .max();
+            let is_current =
+                tree.is_whole() && named.is_some_and(|named| named.0 == Trust::Current);
+            (
+                tree.coverage(compaction),
+                tree.oldest.is_some(),
+                weight.last_index,
+                is_current,
+                tree.intact_until(),
+                named,
+            )
+        });
+        let mut verified = Verified {
+            tree: best.map(|(tree, _)| tree).unwrap_or_default(),
+            is_linked: vec![false; self.pages.records.len()],
+            roots: roots.iter().map(|root| root.0).collect(),
+            compact_revision: stated.max(all.compacted),
+            highest_revision: all.highest_put.max(stated).max(1),
+            ambiguous: BTreeSet::new(),
+        };
+        for (tree, _) in trees {
+            self.add_version(&mut verified, &tree, compaction);
+        }
+        verified
+    }
+
+    fn add_version(&self, verified: &mut Verified, tree: &Tree, compaction: i64) {
+        let (records, best) = (&self.pages.records, &verified.tree);
+        let (is_best, intact) = (tree.root == best.root, best.intact_until());
+        for at in tree.records() {
+            let revision = records[at].revision;
+            // No record above the compact revision was ever removed, so every version of the tree is
+            // right about it.
+            verified.is_linked[at] |= is_best || (revision.main > compaction && revision >= intact);
+            if revision.main == verified.highest_revision + 1 {
+                verified.highest_revision += 1;
+            }
+        }
+        let is_old = |at: &usize| records[*at].revision.main <= compaction;
+        let [ours, theirs] = [best, tree].map(|tree| tree.records().take_while(is_old));
+        if is_best || tree.intact_until().main <= compaction || ours.clone().eq(theirs.clone()) {
+            return;
+        }
+        let [ours, theirs] = [ours, theirs].map(|positions| {
+            let mut live = vec![None; self.key_count];
+            for record in positions.map(|at| &records[at]) {
+                live[record.key.position()] = Some(record).filter(|r| !r.revision.is_tombstone);
+            }
+            live
+        });
+        let revision = |record: Option<&Record>| record.map(|record| record.revision);
+        let differing = ours
+            .into_iter()
+            .zip(theirs)
+            .filter(|(a, b)| revision(*a) != revision(*b));
+        verified
+            .ambiguous
+            .extend(differing.filter_map(|(a, b)| Some(a.or(b)?.key)));
+    }
+
+    fn naming(&self, page: u64) -> impl Iterator<Item = &BucketList> {
+        self.lists
+            .iter()
+            .filter(move |list| list.key_root == Some(page))
+    }
+
+    /// The pages that have enough evidence to be the root of a real version, the largest first.
+    fn candidates(&self, weights: &mut HashMap<u64, Weight>) -> Vec<(u64, Weight)> {
+        let branches = self
+            .pages
+            .nodes
+            .iter()
+            .filter(|(_, node)| matches!(node, Node::Branch(_)));
+        let named = self.lists.iter().filter_map(|list| list.key_root);
+        let pages: BTreeSet<_> = branches.map(|(page, _)| *page).chain(named).collect();
+        let mut roots: Vec<_> = pages
+            .into_iter()
+            .map(|page| (page, self.weigh(page, weights, 0)))
+            .collect();
+        let most = |of: fn(&Weight) -> u64| roots.iter().map(|root| of(&root.1)).fold(0, u64::max);
+        let (leaves, logged) = (most(|w| w.leaves as u64), most(|w| w.logged as u64));
+        let last_index = most(|weight| weight.last_index);
+        let current = self
+            .lists
+            .first()
+            .filter(|list| list.trust == Trust::Current);
+        let current = current.and_then(|list| list.key_root);
+        // Where the real branches are lost, an imitated one must not win for lack of a rival.
+        let leaves = leaves.max(self.pages.nodes.len().min(2 * MIN_SIBLING_LEAVES) as u64 / 2);
+        roots.retain(|(page, weight)| {
+            let is_logged = weight.logged > 0
+                && (2 * weight.logged as u64 >= logged || weight.last_index == last_index);
+            let is_current = current == Some(*page) && (logged == 0 || weight.logged > 0);
+            weight.leaves > 0 && (is_logged || is_current || 2 * weight.leaves as u64 >= leaves)
+        });
+        if self.is_sound && roots.iter().any(|root| Some(root.0) == current) {
+            roots.retain(|root| Some(root.0) == current);
+        }
+        roots.sort_by_key(|(page, weight)| Reverse((weight.leaves, *page)));
+        roots.truncate(MAX_ROOTS);
+        roots
+    }
+
+    fn weigh(&self, page: u64, known: &mut HashMap<u64, Weight>, depth: usize) -> Weight {
+        let mut weight = Weight::default();
+        match self.pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
+            None => {}
+            Some(Node::Leaf { records, .. }) => {
+                weight.leaves = 1;
+                let mut previous = None;
+                for at in records.clone() {
+                    let (record, index) = (&self.pages.records[at], self.logged_at[at]);
+                    let Revision {
+                        main, is_tombstone, ..
+                    } = record.revision;
+                    weight.logged += usize::from(index > 0);
+                    weight.last_index = weight.last_index.max(index);
+                    let skips = previous
+                        .replace(main)
+                        .is_some_and(|previous| main > previous + 1);
+                    if !is_tombstone {
+                        weight.highest_put = main;
+                        // The empty record of `--bump-revision` can follow any revision.
+                        if (skips && !record.follows_gap) || record.bytes == 0 {
+                            weight.compacted = main - 1;
+                        }
+                    }
+                }
+            }
+            Some(Node::Branch(_)) if known.contains_key(&page) => return known[&page],
+            Some(Node::Branch(children)) => {
+                for (position, &(entry, child)) in children.iter().enumerate() {
+                    if self
+                        .pages
+                        .fits(child, entry, children.get(position + 1).map(|next| next.0))
+                    {
+                        weight = weight.add(self.weigh(child, known, depth + 1));
+                    }
+                }
+                known.insert(page, weight);
+            }
+        }
+        weight
+    }
+
+    /// Unless a meta page names the list, the tree that it names must reach its compact revision.
+    fn stated_compaction(&self, roots: &[(u64, Weight)]) -> i64 {
+        let of_meta = self
+            .lists
+            .iter()
+            .filter(|list| list.trust >= Trust::Previous);
+        let of_trees = roots.iter().flat_map(|(page, weight)| {
+            self.naming(*page).filter(|list| {
+                !self.is_sound
+                    && (list.compact_revision <= weight.highest_put
+                        || self.compactions.contains(&list.compact_revision))
+            })
+        });
+        of_meta
+            .chain(of_trees)
+            .map(|list| list.compact_revision)
+            .fold(0, i64::max)
+    }
+
+    /// The first revision of `tree`, if its top page is a root. An inner branch looks the same, and
+    /// an outdated list can name one, but it lacks the records before it.
+    fn start_of(&self, tree: &Tree, weight: Weight, in_use: &[Revision]) -> Option<Revision> {
+        let node = self.pages.nodes.get(&tree.root)?;
+        let (first, _) = self.pages.bounds(node)?;
+        let earlier_leaves = in_use.partition_point(|revision| *revision < first);
+        let is_branch = matches!(node, Node::Branch(_));
+        let is_same_commit = |list: &BucketList| {
+            let later = weight.last_index + 1..=list.consistent_index;
+            (self.is_sound && list.trust == Trust::Current)
+                || ((weight.logged > 0 || !self.has_meta)
+                    && weight.last_index <= list.consistent_index
+                    && !self.logged_at.iter().any(|index| later.contains(index)))
+        };
+        let is_named = self.naming(tree.root).take(MAX_ROOTS).any(|list| {
+            (is_branch && earlier_leaves < MIN_SIBLING_LEAVES)
+                || (!tree.has_gap && is_same_commit(list))
+        });
+        let is_lowest = || {
+            let mut branches = self
+                .pages
+                .nodes
+                .values()
+                .filter(|node| matches!(node, Node::Branch(_)));
+            branches.all(|other| {
+                self.pages
+                    .bounds(other)
+                    .is_some_and(|other| other.0 >= first)
+            })
+        };
+        let has_start = self
+            .pages
+            .records_of(node)
+            .first()
+            .is_none_or(|record| !record.follows_gap);
+        (has_start && (is_named || (earlier_leaves == 0 && is_lowest()))).then_some(first)
+    }
+
+    /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.
+    fn oldest_in_use(&self) -> Vec<Revision> {
+        let mut newest = vec![0; self.key_count];
+        for record in &self.pages.records {
+            let known = &mut newest[record.key.position()];
+            *known = record.revision.main.max(*known);
+        }
+        let in_use =
+            |r: &&Record| !r.revision.is_tombstone && newest[r.key.position()] == r.revision.main;
+        let leaves = self
+            .pages
+            .nodes
+            .values()
+            .map(|node| self.pages.records_of(node));
+        let mut oldest: Vec<_> = leaves
+            .filter_map(|leaf| Some(leaf.iter().find(in_use)?.revision))
+            .collect();
+        oldest.sort_unstable();
+        oldest
+    }
+
+    /// The pages that a list names as the root, although a branch links them after another child.
+    fn later_children(&self) -> HashSet<u64> {
+        let named: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
+        let fits = |child: &&(Revision, u64)| self.pages.fits(child.1, child.0, None);
+        let children = self.pages.nodes.values().flat_map(|node| match node {
+            Node::Branch(children) => &children[1..],
+            Node::Leaf { .. } => &[],
+        });
+        children
+            .filter(|child| named.contains(&child.1))
+            .filter(fits)
+            .map(|child| child.1)
+            .collect()
+    }
+}

@@ -1,0 +1,323 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads every page of a database. Nothing that is found here is trusted yet.
+
+use std::ops::Range;
+
+use etcd_files::format::{
+    BranchElement, BucketHeader, KeyValue, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind,
+    Revision, Window, is_blank, misplaced_element, packed_end,
+};
+use etcd_files::{Part, Progress, Source as _};
+use prost::encoding::encoded_len_varint;
+
+use crate::Watch;
+use crate::bolt::Bolt;
+use crate::error::SalvageError;
+use crate::fragments::Fragment;
+use crate::keys::{Content, Keys};
+use crate::memory::{Memory, RECORD_BYTES};
+use crate::overflow::{Flaw, ends_leaf, flaw_of, own_header};
+use crate::pages::{Node, Pages, Record, is_before, revision};
+
+/// No etcd has more pages, but a sparse file can claim any size.
+const MAX_PAGES: u64 = 1 << 26;
+/// The most bytes that are read as one page, whose header may be wrong.
+const MAX_NODE_BYTES: usize = 128 << 20;
+const PROGRESS_PAGES: u64 = 4096;
+/// Each repair of a pointer searches all pages.
+const MAX_REPAIRS: usize = 16;
+
+struct Scan<'a> {
+    pages: Pages,
+    page_bytes: usize,
+    database: u16,
+    keys: &'a mut Keys,
+    memory: &'a mut Memory,
+    /// Reads the leaves that have another header among their overflow pages.
+    overlapping: Option<Window<'a>>,
+    /// Limits those reads, because every page could claim the whole file.
+    overlap_bytes_left: u64,
+}
+
+pub(crate) fn scan(
+    bolt: &Bolt,
+    database: u16,
+    keys: &mut Keys,
+    memory: &mut Memory,
+    watch: Watch<'_>,
+) -> Result<Pages, SalvageError> {
+    let file_bytes = bolt.source.len();
+    watch(Progress::Begins {
+        part: Part::AllPages,
+        bytes: file_bytes,
+    });
+    let mut scan = Scan {
+        pages: Pages::default(),
+        page_bytes: bolt.page_bytes as usize,
+        database,
+        keys,
+        memory,
+        overlapping: Some(Window::new(&bolt.source)),
+        overlap_bytes_left: file_bytes,
+    };
+    let mut window = Window::new(&bolt.source);
+    // The pages since the last header, the first of them, and the bytes that the header claims.
+    let (mut run, mut start, mut claimed) = (Vec::new(), 2, 0);
+    for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
+        if page % PROGRESS_PAGES == 0 {
+            watch(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
+        }
+        let offset = page * bolt.page_bytes;
+        let length = bolt.page_bytes.min(file_bytes - offset);
+        let bytes = window.read(offset, length as usize).unwrap_or_default();
+        let header = own_header(bytes, page);
+        let is_unused = run.len() >= claimed && is_blank(bytes);
+        if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
+            scan.run(start, &run, claimed)?;
+            run.clear();
+            let pages = header.map_or(0, |header| u64::from(header.overflow) + 1);
+            claimed = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
+        }
+        if run.is_empty() {
+            start = page;
+        }
+        if !is_unused {
+            run.extend_from_slice(bytes);
+        }
+    }
+    scan.run(start, &run, claimed)?;
+    scan.pages.records.shrink_to_fit();
+    repair_pointers(&mut scan.pages);
+    Ok(scan.pages)
+}
+
+impl Scan<'_> {
+    /// Reads the node in the first `claimed` bytes, and searches the pages after its intact records.
+    fn run(&mut self, page: u64, bytes: &[u8], claimed: usize) -> Result<(), SalvageError> {
+        let (first, origin) = (self.pages.records.len(), page * self.page_bytes as u64);
+        let mut window = self.overlapping.take();
+        let whole = bytes.get(..claimed).or_else(|| {
+            self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed as u64)?;
+            window.as_mut()?.read(origin, claimed).ok()
+        });
+        self.node(page, whole.unwrap_or(bytes));
+        self.overlapping = window;
+        let records = &self.pages.records[first..];
+        self.memory
+            .reserve(records.len() * RECORD_BYTES, self.keys)?;
+        let last = records.iter().rfind(|record| record.flaw < Flaw::Certain);
+        let end = last.map_or(0, |last| last.offset + u64::from(last.bytes) - origin);
+        let mut start = (end as usize).next_multiple_of(self.page_bytes);
+        while let Some(found) = Fragment::find_whole(bytes, start, self.page_bytes) {
+            start = found.record.end;
+            let record = self.record(bytes, origin, found.revision, found.record);
+            self.pages
+                .fragments
+                .extend(record.filter(|record| record.flaw < Flaw::Certain));
+            self.memory.reserve(RECORD_BYTES, self.keys)?;
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
+        let header = PageHeader::parse(bytes)?;
+        let first = LeafElement::parse(bytes, 0)?;
+        match header.kind() {
+            PageKind::Branch => self.branch(page, bytes),
+            PageKind::Leaf if first.is_bucket && first.key(bytes).and_then(revision).is_none() => {
+                self.bucket_list(page, header.count, bytes)
+            }
+            PageKind::Leaf => self.leaf(page, 0, bytes),
+            _ => None,
+        }
+    }
+
+    fn branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
+        let first = BranchElement::parse(bytes, 0)?;
+        // The first of etcd's buckets.
+        if first.key(bytes)? == b"alarm" {
+            self.pages.bucket_lists.push(page);
+        }
+        let count = verified_count(bytes, first.key_at)?;
+        let children = (0..count).map(|index| {
+            let element = BranchElement::parse(bytes, index)?;
+            Some((revision(element.key(bytes)?)?, element.child))
+        });
+        let children: Vec<_> = children.collect::<Option<_>>()?;
+        if misplaced_element(bytes.get(..self.page_bytes)?, count).is_none()
+            && children.is_sorted_by(|a, b| is_before(a.0, b.0))
+        {
+            self.pages.nodes.insert(page, Node::Branch(children));
+        }
+        Some(())
+    }
+
+    fn bucket_list(&mut self, page: u64, count: u16, bytes: &[u8]) -> Option<()> {
+        self.pages.bucket_lists.push(page);
+        let mut elements = (0..count).map_while(|index| LeafElement::parse(bytes, index));
+        let element = elements.find(|element| element.key(bytes) == Some(b"key"))?;
+        let value = element.record(bytes)?.get(element.key_bytes as usize..)?;
+        let root = BucketHeader::parse(value)?.root;
+        if root != 0 {
+            return Some(());
+        }
+        // A small bucket lies inside the list, and goes by the number of that page here.
+        let at = element.value_at() + BucketHeader::BYTES as u64;
+        self.leaf(page, at, value.get(BucketHeader::BYTES..)?)
+    }
+
+    /// `bytes` begin `at` bytes into `page`. The element table locates each record, so the records
+    /// after a lost overflow page still belong to the leaf.
+    fn leaf(&mut self, page: u64, at: u64, bytes: &[u8]) -> Option<()> {
+        let stated = PageHeader::parse(bytes)?.count;
+        let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(stated);
+        let origin = page * self.page_bytes as u64 + at;
+        let first = self.pages.records.len();
+        let (mut end, mut has_gap) = (0, false);
+        for index in 0..count {
+            let Some(element) = LeafElement::parse(bytes, index) else {
+                has_gap = true;
+                break;
+            };
+            let previous = self.pages.records[first..].last().map(|last| last.revision);
+            let revision = element.key(bytes).and_then(revision).filter(|revision| {
+                element.key_at >= end && previous.is_none_or(|last| is_before(last, *revision))
+            });
+            let record = revision.and_then(|revision| {
+                end = element.end();
+                let range = usize::try_from(element.value_at()).ok()?..usize::try_from(end).ok()?;
+                self.record(bytes, origin, revision, range)
+            });
+            let follows_gap = std::mem::replace(&mut has_gap, record.is_none());
+            if let Some(mut record) = record {
+                let next = LeafElement::parse(bytes, index + 1).filter(|_| index + 1 < count);
+                if !self.has_own_end(bytes, element, next) {
+                    record.flaw = Flaw::Certain;
+                }
+                self.pages.records.push(Record {
+                    follows_gap,
+                    ..record
+                });
+            }
+        }
+        let records = first..self.pages.records.len();
+        if !records.is_empty() {
+            let is_cut = has_gap || packed_end(bytes, count).is_err();
+            self.pages
+                .nodes
+                .insert(page, Node::Leaf { records, is_cut });
+        }
+        Some(())
+    }
+
+    /// If garbage follows a record in the same overflow page, that page belongs to another leaf.
+    fn has_own_end(&self, bytes: &[u8], element: LeafElement, next: Option<LeafElement>) -> bool {
+        let Some(next) = next else {
+            return ends_leaf(bytes, element.end() as usize, self.page_bytes);
+        };
+        let page_of = |end: u64| (end - 1) / self.page_bytes as u64;
+        let is_shared =
+            page_of(next.key_at) > 0 && page_of(next.key_at) == page_of(next.value_at());
+        next.key_at == element.end() && (!is_shared || next.key(bytes).and_then(revision).is_some())
+    }
+
+    /// `bytes` lie at `origin` in the file.
+    fn record(
+        &mut self,
+        bytes: &[u8],
+        origin: u64,
+        revision: Revision,
+        range: Range<usize>,
+    ) -> Option<Record> {
+        let (rest, length) = (bytes.get(range.start..)?, range.len());
+        let parse = |head| KeyValue::parse(head, length as u64);
+        let is_plausible = |kv: &KeyValue<'_>| match revision.is_tombstone {
+            true => !kv.key.is_empty(),
+            // `--bump-revision` writes an empty record.
+            false => (kv.mod_revision == revision.main && !kv.key.is_empty()) || length == 0,
+        };
+        let whole = rest.get(..length).and_then(parse).filter(is_plausible);
+        // The start of a torn record still names its key.
+        let kv = whole.or_else(|| {
+            let head = rest.len().min(length.saturating_sub(16));
+            parse(&rest[..head]).filter(is_plausible)
+        })?;
+        let counters = [kv.create_revision, kv.version].map(i64::to_le_bytes);
+        Some(Record {
+            revision,
+            key: self.keys.add(kv.key),
+            content: Content::of(kv.value, kv.lease),
+            counters: crc32c::crc32c(counters.as_flattened()) as u16,
+            database: self.database,
+            offset: origin + range.start as u64,
+            bytes: u32::try_from(length).ok()?,
+            flaw: match whole.is_some() && encoded_bytes(&kv) == length {
+                true => flaw_of(
+                    bytes,
+                    origin / self.page_bytes as u64,
+                    range,
+                    self.page_bytes,
+                ),
+                false => Flaw::Certain,
+            },
+            has_predecessor: revision.is_tombstone || kv.version > 1,
+            follows_gap: false,
+        })
+    }
+}
+
+/// The first key lies directly after the element table. Its position gives the number of elements
+/// even if the count in the header has changed, and the other positions confirm that number.
+fn verified_count(page: &[u8], first_key_at: u64) -> Option<u16> {
+    let count = (first_key_at - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
+    u16::try_from(count)
+        .ok()
+        .filter(|count| *count > 0 && packed_end(page, *count).is_ok())
+}
+
+/// The size that etcd gives this record. A changed tag hides a field, which changes the result.
+fn encoded_bytes(kv: &KeyValue<'_>) -> usize {
+    let numbers =
+        [kv.create_revision, kv.mod_revision, kv.version, kv.lease].map(i64::cast_unsigned);
+    let fields = numbers
+        .into_iter()
+        .chain([kv.key.len() as u64, kv.value_bytes]);
+    let heads = fields
+        .filter(|number| *number != 0)
+        .map(|number| 1 + encoded_len_varint(number));
+    heads.sum::<usize>() + kv.key.len() + kv.value.len()
+}
+
+/// bbolt never writes a branch that names one page twice, so such a pointer has changed and its child
+/// still exists. The branch's entry identifies that child if exactly one page fits it.
+fn repair_pointers(pages: &mut Pages) {
+    let is_branch = |node: &Node| matches!(node, Node::Branch(_));
+    let mut repairs = Vec::new();
+    for (parent, node) in &pages.nodes {
+        let Node::Branch(children) = node else {
+            continue;
+        };
+        for (position, &(entry, child)) in children.iter().enumerate() {
+            let next = children.get(position + 1).map(|next| next.0);
+            if repairs.len() < MAX_REPAIRS
+                && !pages.fits(child, entry, next)
+                && children.iter().filter(|other| other.1 == child).count() > 1
+            {
+                let kind = pages.nodes.get(&child).map(is_branch);
+                let mut fitting = pages.nodes.iter().filter(|(page, node)| {
+                    *page != parent
+                        && Some(is_branch(node)) == kind
+                        && pages.fits(**page, entry, next)
+                });
+                let only = fitting.next().filter(|_| fitting.next().is_none());
+                repairs.push((*parent, position, only.map_or(child, |(page, _)| *page)));
+            }
+        }
+    }
+    for (parent, position, child) in repairs {
+        if let Some(Node::Branch(children)) = pages.nodes.get_mut(&parent) {
+            children[position].1 = child;
+        }
+    }
+}

@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Each test records one history of an operator. It then checks the damage that once gave a wrong
+//! result on such a history, and runs the seeded property test on it.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use serde_json::json;
+
+use crate::bolt::{Bolt, FORGED, Pair, deletion, put, write_leaf, write_page};
+use crate::command::{restore, served, start_restored};
+use crate::damage::used_bytes;
+use crate::etcd::db_of;
+use crate::http::post;
+use crate::operated::{LARGE, OLDEST, Operator, Recorded, assert_refused, lose_metas, releases};
+use crate::recording::PAGE_BYTES;
+use crate::{process, property};
+
+const ACCEPT: &str = "--accept-data-loss";
+
+#[test]
+fn a_purged_log_and_old_backups() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 1);
+        operator.back_up();
+        operator.work();
+        operator.cluster.fill_first_segment();
+        operator.work();
+        let old = fs::read(db_of(&operator.cluster.directories[0])).unwrap();
+        operator.back_up();
+        operator.work();
+        let recorded = operator.cut(false);
+        property::check("purged log", &recorded);
+        a_changed_child_count_is_noticed_and_repaired(&recorded);
+        imitated_leaves_change_nothing(&recorded);
+        an_imitated_record_goes_to_a_private_file(&recorded);
+        an_old_database_needs_etcd(&recorded, old);
+        the_restore_command_is_that_of_the_distribution(&recorded);
+        process::too_many_records_are_a_clear_error(&recorded);
+    }
+}
+
+fn a_changed_child_count_is_noticed_and_repaired(recorded: &Recorded) {
+    let count = recorded.database(0).bucket("key").branches[1] * PAGE_BYTES + 10;
+    let case = recorded.damaged(|bytes| bytes[count] ^= 1 << bytes[count].ilog2());
+    let report = db_report::check_file(&db_of(&case.inputs[0]), Default::default(), &|_| ());
+    assert_eq!(report.unwrap().fault_counts["page_layout"], 1);
+    case.assert_exact(&[]);
+    assert!(served(&start_restored(recorded.release, &case.file())) == recorded.expected);
+}
+
+fn imitated_leaves_change_nothing(recorded: &Recorded) {
+    let sound = recorded.database(0);
+    let imitated = |pair: Pair, has_metas: bool| {
+        recorded.damaged(|bytes| {
+            for page in sound.free_pages().into_iter().rev().take(3) {
+                write_leaf(bytes, page, std::slice::from_ref(&pair));
+            }
+            if !has_metas {
+                lose_metas(bytes);
+            }
+        })
+    };
+    imitated(put(sound.record(OLDEST).revision, FORGED), false).assert_exact(&[]);
+    imitated(put(1_000_000, FORGED), true).assert_exact(&[]);
+    imitated(deletion(sound.record(LARGE).revision, OLDEST), false).assert_exact(&[]);
+    // A deleted key leaves such a record, which precedes the first one of the tree.
+    imitated(put(2, FORGED), false).assert_exact(&[]);
+
+    // A real deletion at a compacted revision would look the same, if a leaf of the tree were stale.
+    let records = sound.records();
+    let gap = records
+        .windows(2)
+        .find(|pair| pair[1].revision > pair[0].revision + 1);
+    let case = imitated(deletion(gap.unwrap()[0].revision + 1, OLDEST), false);
+    assert_refused(&case.run(&[]), "1 unconfirmed record");
+    case.assert_exact(&[ACCEPT]);
+    assert!(case.list("review").starts_with(OLDEST));
+}
+
+fn an_imitated_record_goes_to_a_private_file(recorded: &Recorded) {
+    let large = recorded.database(0).record(LARGE);
+    let first = large.key_at.start / PAGE_BYTES;
+    let other = put(large.revision - 1, "/registry/apiservices/forged");
+    let forged = put(large.revision, FORGED);
+    let case = recorded.damaged(|bytes| {
+        for page in recorded.database(0).free_pages().into_iter().chain([first]) {
+            write_page(bytes, page, &[]);
+        }
+        write_page(
+            bytes,
+            first + 2,
+            &[vec![b'L'; 77], other.0, other.1, forged.0, forged.1].concat(),
+        );
+    });
+    assert_refused(&case.run(&[]), "No complete tree");
+    let report = case.run(&[ACCEPT, "-ojson"]).json();
+    assert!(
+        !Bolt(&case.result())
+            .state()
+            .keys()
+            .any(|key| key.ends_with("forged"))
+    );
+    assert!(case.list("review").starts_with(FORGED) && case.list("review").contains("apiservices"));
+    assert!(
+        case.list("unconfirmed")
+            .contains(&format!("{FORGED}\t{}\tput\tZm9yZ2Vk\n", large.revision))
+    );
+    let file = fs::metadata(report["unconfirmed_file"].as_str().unwrap()).unwrap();
+    assert_eq!(file.permissions().mode() & 0o77, 0);
+}
+
+fn an_old_database_needs_etcd(recorded: &Recorded, old: Vec<u8>) {
+    let case = recorded.damaged(|bytes| *bytes = old);
+    let ran = case.run_with(None, &[]);
+    assert_refused(&ran, "member/wal holds");
+    assert!(ran.stderr.find("--etcd-binary").unwrap() < ran.stderr.find(ACCEPT).unwrap());
+    case.assert_exact(&[]);
+    process::a_hangup_leaves_nothing(&case);
+}
+
+fn the_restore_command_is_that_of_the_distribution(recorded: &Recorded) {
+    let case = recorded.damaged(|_| ());
+    let last_line = || {
+        case.assert_exact(&[])
+            .stdout
+            .lines()
+            .last()
+            .unwrap()
+            .to_owned()
+    };
+    assert!(last_line().contains(&format!(
+        "recover --dry-run --snapshot {}",
+        case.file().display()
+    )));
+    fs::write(
+        case.inputs[0].join("config"),
+        "data-dir: /var/lib/rancher/k3s/server/db/etcd\n",
+    )
+    .unwrap();
+    let (command, path) = (
+        last_line(),
+        format!("--cluster-reset-restore-path={}", case.file().display()),
+    );
+    for part in ["k3s server --cluster-reset ", "--etcd-s3=false", &path] {
+        assert!(command.contains(part), "{command}");
+    }
+}
+
+#[test]
+fn authentication_with_a_whole_log() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 1);
+        operator.work();
+        operator.back_up();
+        operator.enable_auth();
+        let recorded = operator.cut(false);
+        property::check("authentication", &recorded);
+        let case = recorded.damaged(Vec::clear);
+        assert_refused(&case.run_with(None, &[]), "releases/download");
+        if !release.starts_with("3.4") {
+            assert_refused(&case.run_with(Some("3.4.23"), &[ACCEPT]), "is etcd 3.4.23");
+        }
+        case.assert_exact(&[]);
+        restore(release, &case.file(), &[]);
+        let (result, sound) = (case.result(), recorded.database(0));
+        assert_eq!(Bolt(&result).pairs("cluster"), sound.pairs("cluster"));
+        for field in ["confState", "term", "storageVersion"] {
+            assert_eq!(
+                Bolt(&result).pairs("meta").get(field),
+                sound.pairs("meta").get(field),
+                "{field}"
+            );
+        }
+        let hole = sound.record(LARGE).key_at.start / PAGE_BYTES;
+        let case = recorded.damaged(|bytes| write_page(bytes, hole, &[]));
+        assert_refused(&case.run_with(None, &[]), "releases/download");
+        case.assert_exact(&[]);
+    }
+}
+
+#[test]
+fn a_restore() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 1);
+        operator.work();
+        let backup = operator.back_up();
+        operator.cluster.restore(&backup);
+        operator.work();
+        operator.back_up();
+        let recorded = operator.cut(true);
+        property::check("restore", &recorded);
+        let case = recorded.damaged(|bytes| bytes.fill(0)).with(&backup);
+        assert_refused(&case.run(&[]), "The log begins with a restore");
+        case.assert_exact(&[ACCEPT]);
+        recorded
+            .damaged(Vec::clear)
+            .with(&recorded.backups[1])
+            .assert_exact(&[]);
+        let replaced = recorded.cut.members[0].directory.with_extension("replaced");
+        assert_refused(
+            &recorded.damaged(Vec::clear).with(&replaced).run(&[]),
+            "different histories",
+        );
+    }
+}
+
+#[test]
+fn authentication_after_a_restore() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 1);
+        operator.work();
+        let backup = operator.back_up();
+        operator.cluster.restore(&backup);
+        operator.enable_auth();
+        let idle = backup.with_extension("idle");
+        crate::recording::copy_member(&operator.cluster.directories[0], &idle, true);
+        let recorded = operator.cut(false);
+        property::check("restore and authentication", &recorded);
+        // The denied deletion in the log does not make this incomplete.
+        recorded.damaged(|_| ()).assert_exact(&[]);
+        recorded
+            .damaged(|bytes| lose_metas(bytes))
+            .with(&backup)
+            .assert_exact(&[]);
+
+        // Without any write since the restore, the backup has the same revision and a higher index.
+        let mut bytes = fs::read(db_of(&idle)).unwrap();
+        lose_metas(&mut bytes);
+        fs::write(db_of(&idle), bytes).unwrap();
+        let case = recorded.case().with(&idle).with(&backup);
+        let ran = case.run(&[]);
+        assert!(
+            ran.code == Some(0) && case.has_same_auth(),
+            "{}{}",
+            ran.stdout,
+            ran.stderr
+        );
+
+        let case = recorded.damaged(|bytes| {
+            let lists = bytes
+                .chunks_mut(PAGE_BYTES)
+                .filter(|page| page[8] == 2 && page[16] == 1);
+            lists.for_each(|page| page.fill(0));
+        });
+        assert_refused(
+            &case.run(&[ACCEPT, "--auth-was-off"]),
+            "authentication was on",
+        );
+    }
+}
+
+#[test]
+fn a_defragmentation_after_an_alarm() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 1);
+        // A tar file has long runs of zeros, and a snapshot has records.
+        let snapshot = fs::read(operator.back_up()).unwrap();
+        let tar = [&b"name"[..], &[0; 10_236]].concat();
+        for (key, value) in [
+            ("tar", &tar[..]),
+            ("snapshot", &snapshot[..20 * PAGE_BYTES]),
+        ] {
+            operator
+                .client
+                .create_fixed(&operator.cluster.members[0], key, value);
+        }
+        operator.cluster.fill_first_segment();
+        operator.work();
+        let etcd = operator.etcd();
+        let alarm = |action| {
+            etcd.call(
+                "/v3/maintenance/alarm",
+                &json!({ "action": action, "memberID": 1, "alarm": "NOSPACE" }),
+            )
+        };
+        alarm("ACTIVATE");
+        let rejected = i64::from_be_bytes(*b"rejected");
+        post(
+            etcd.port,
+            "/v3/lease/grant",
+            &json!({ "ID": rejected.to_string(), "TTL": 3600 }),
+        )
+        .unwrap_err();
+        alarm("DEACTIVATE");
+        operator.work();
+        operator
+            .etcd()
+            .etcdctl(&["defrag", "--command-timeout=60s"]);
+        let defragmented = fs::read(db_of(&operator.cluster.directories[0])).unwrap();
+        let recorded = operator.cut(false);
+        property::check("defragmentation", &recorded);
+
+        let case = recorded.damaged(|bytes| lose_metas(bytes));
+        case.assert_exact(&[]);
+        assert!(!Bolt(&case.result()).pairs("lease").contains_key("rejected"));
+
+        let case = recorded.damaged(Vec::clear);
+        fs::write(
+            db_of(&case.inputs[0]).with_extension("tmp.123"),
+            &defragmented,
+        )
+        .unwrap();
+        case.assert_exact(&[]);
+
+        let end = used_bytes(&defragmented) - 8 * PAGE_BYTES;
+        let case = recorded.damaged(|bytes| *bytes = defragmented[..end].to_vec());
+        assert_refused(&case.run(&[ACCEPT]), "--auth-was-off");
+        let ran = case.run(&[ACCEPT, "--auth-was-off"]);
+        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        // Without a tree, those two values cannot be told from damaged ones.
+        let mut state = served(&start_restored(release, &case.file()));
+        for key in ["tar", "snapshot"] {
+            assert!(case.list("unconfirmed").contains(&*recorded.expected[key]));
+            state.insert(key.to_owned(), recorded.expected[key].clone());
+        }
+        assert!(state == recorded.expected, "{}", ran.stdout);
+    }
+}
+
+#[test]
+fn three_members_and_a_snapshot_from_the_leader() {
+    for release in releases() {
+        let mut operator = Operator::start(release, 3);
+        operator.cluster.fill_first_segment();
+        operator.work();
+        operator.back_up();
+        operator.cluster.wait_until_applied();
+        // A leader that is stopped hands over its leadership first.
+        operator.cluster.members.pop().unwrap().stop();
+        let old = fs::read(db_of(&operator.cluster.directories[2])).unwrap();
+        operator.work();
+        operator.work();
+        // After a restart, the leader has no entries before its last raft snapshot.
+        operator.cluster.restart();
+        let recorded = operator.cut(true);
+        property::check("three members", &recorded);
+
+        let case = recorded.case().with_member(2, |bytes| *bytes = old);
+        assert_refused(&case.run(&[]), "--auth-was-off");
+        assert_refused(
+            &case.run(&["--auth-was-off"]),
+            ".snap shows that the cluster reached",
+        );
+        case.with_member(0, Vec::clear).assert_exact(&[]);
+
+        let name = recorded.database(0).record(OLDEST).key_at.end - 1;
+        let case = recorded
+            .damaged(|bytes| bytes[name] ^= 1)
+            .with_member(1, |_| ());
+        assert_refused(&case.run(&[]), "Review the 1 key");
+        case.with_member(2, |_| ()).assert_exact(&[]);
+    }
+}

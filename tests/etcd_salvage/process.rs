@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The command under a signal and under a memory limit.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
+use lab::{Output, PATIENCE, until};
+
+use crate::bolt::{put, write_leaf};
+use crate::operated::{Case, Recorded};
+use crate::recording::PAGE_BYTES;
+
+const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
+/// A stand-in for etcd, which sends the signal in the middle of the replay.
+const HANGS_UP: &str = r#"#!/bin/sh
+[ "$1" = --version ] && echo 'etcd Version: 3.5.16' && exit
+echo $$ > "$0.pid"
+kill -HUP $PPID
+exec sleep 300
+"#;
+
+pub fn a_hangup_leaves_nothing(case: &Case<'_>) {
+    let (etcd, output) = (
+        case.directory.path().join("etcd"),
+        tempfile::tempdir().unwrap(),
+    );
+    fs::write(&etcd, HANGS_UP).unwrap();
+    fs::set_permissions(&etcd, fs::Permissions::from_mode(0o700)).unwrap();
+    let mut command = Command::new("env");
+    command
+        .args(["--default-signal=HUP", PLUGIN, "salvage", "--etcd-binary"])
+        .arg(&etcd);
+    let ran = Output::of(command.args(&case.inputs).arg(output.path().join("out.db")));
+    assert!(ran.stderr.contains("stopped by SIGHUP"), "{}", ran.stderr);
+    assert_eq!(fs::read_dir(output.path()).unwrap().count(), 0);
+    let pid = fs::read_to_string(etcd.with_extension("pid")).unwrap();
+    until("the replay to end", PATIENCE, || {
+        let running =
+            fs::read_to_string(format!("/proc/{}/cmdline", pid.trim())).unwrap_or_default();
+        running.is_empty().then_some(()).ok_or(running)
+    })
+    .unwrap();
+}
+
+pub fn too_many_records_are_a_clear_error(recorded: &Recorded) {
+    let case = recorded.damaged(|bytes| {
+        let pairs: Vec<_> = (2..72).map(|revision| put(revision, "k")).collect();
+        let first = bytes.len() / PAGE_BYTES;
+        (first..first + 10_000).for_each(|page| write_leaf(bytes, page, &pairs));
+    });
+    let mut command = Command::new("prlimit");
+    command.args(["--data=80000000", PLUGIN, "salvage"]);
+    let ran = Output::of(command.args(&case.inputs).arg(case.file()));
+    assert!(
+        ran.code == Some(1) && ran.stderr.contains("too many records"),
+        "{}",
+        ran.stderr
+    );
+}
