@@ -256,11 +256,13 @@ fn judge(
         };
         Bolt(image.unwrap()).records().last().unwrap().revision
     });
+    let newest = (0..recorded.cut.members.len())
+        .map(|n| recorded.database(n).records().last().unwrap().revision);
     let expected = match has_log {
         true => recorded.expected.clone(),
-        false => {
-            acknowledged.state_at(number(&ran.json()["revision"]).max(committed.min().unwrap()))
-        }
+        false => acknowledged.state_at(
+            number(&ran.json()["revision"]).clamp(committed.min().unwrap(), newest.max().unwrap()),
+        ),
     };
     let missing: Vec<_> = expected
         .keys()

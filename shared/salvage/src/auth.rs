@@ -63,7 +63,13 @@ fn agree(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     let trust = first.list.trust.min(Trust::Previous);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
-    if trusted.clone().all(|copy| copy.agrees_with(first)) {
+    // Copies of one version differ only by damage, which can also hit the most trusted one.
+    let mut rivals = copies
+        .iter()
+        .filter(|copy| copy.list.trust >= trust || is_same_version(copy, first));
+    let is_repeated =
+        trusted.clone().count() > 1 && trusted.clone().all(|copy| copy.agrees_with(first));
+    if is_repeated || rivals.all(|copy| copy.agrees_with(first)) {
         return Some(first.buckets.clone());
     }
     let support = |copy: &&&Candidate<'_>| {
@@ -200,7 +206,7 @@ pub(crate) struct Requirements {
     is_logged_on: bool,
     /// The highest revision at which a database has authentication on.
     enabled_revision: Option<u64>,
-    /// The highest revision with which a request was sent after the result.
+    /// The revision with which the last request of a user was sent.
     sent_revision: u64,
     was_off: bool,
 }
@@ -240,19 +246,20 @@ impl Requirements {
         );
         // A later leader has discarded the entries of an earlier term that its own log lacks.
         let end = inputs.logs.first().map_or(0, Log::end);
-        let unapplied = inputs
+        let mut unapplied = inputs
             .logs
             .iter()
             .filter(|_| known < end)
             .flat_map(|log| log.after(known));
         let is_lost =
-            state == AuthState::Lost || unapplied.clone().any(|entry| entry.request.changes_auth());
+            state == AuthState::Lost || unapplied.any(|entry| entry.request.changes_auth());
         let is_uncertain = state == AuthState::Outdated || readable < highest_index(inputs);
         let mut entries = inputs
             .logs
             .iter()
             .take(1)
             .flat_map(|log| log.after(off_at).iter().rev());
+        let mut sent = entries.clone().map(|entry| entry.auth_revision);
         let logged = entries.find_map(|entry| match entry.request {
             Request::Login if known <= end => Some(true),
             // A request to enable it can fail, so readable data overrules the request.
@@ -273,7 +280,7 @@ impl Requirements {
             is_uncertain,
             is_logged_on: logged == Some(true),
             enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
-            sent_revision: unapplied.map(|entry| entry.auth_revision).fold(0, u64::max),
+            sent_revision: sent.find(|revision| *revision > 0).unwrap_or(0),
             was_off,
         }
     }
@@ -285,10 +292,13 @@ impl Requirements {
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
         // Disabling raises the revision, so data that is on at the same revision is newer.
         let was_on = self.is_logged_on || self.enabled_revision >= Some(revision);
+        let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_known = match is_enabled {
             _ if result.is_none() && !self.is_lost => true,
-            true => !self.is_lost && self.sent_revision <= revision,
-            false => !was_on && (self.was_off || !(self.is_lost || self.is_uncertain)),
+            true => !self.is_lost && !is_outdated,
+            false => {
+                !was_on && (self.was_off || !(self.is_lost || self.is_uncertain || is_outdated))
+            }
         };
         match is_known {
             true => Ok(()),

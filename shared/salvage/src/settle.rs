@@ -155,7 +155,7 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
     }
     settled
         .doubts
-        .extend(misspelt(basis).map(|key| (key, Doubt::BrokenHistory)));
+        .extend(misspelt(basis, &newest).map(|key| (key, Doubt::BrokenHistory)));
     settled.records.sort_unstable_by_key(|kept| kept.revision);
     settled
 }
@@ -188,32 +188,31 @@ fn doubt_about(found: Found<'_>, basis: &Basis<'_>) -> Option<Doubt> {
     }
 }
 
-/// The keys whose record the log knows under a name that differs in one bit. A client learns the
-/// revision that it expects from the record itself.
-fn misspelt(basis: &Basis<'_>) -> impl Iterator<Item = KeyId> {
-    let writes = basis
-        .entries
+/// The keys whose revision a later write expects of an unknown key, if the two names differ in one
+/// bit. A client learns that revision from the record itself.
+fn misspelt(basis: &Basis<'_>, newest: &[Option<Found<'_>>]) -> impl Iterator<Item = KeyId> {
+    let writes = basis.entries[basis.applied..]
         .iter()
         .flat_map(|entry| entry.request.writes());
     writes.filter_map(|write| {
         let Condition::Revision(main @ 1..) = write.condition else {
             return None;
         };
-        let found = &basis.history.found[basis.history.position(Revision::first_of(main))..];
-        let mut same = found
-            .iter()
-            .take_while(|found| found.record.revision.main == main);
-        let only = same
-            .next()
-            .filter(|found| same.next().is_none() && found.source >= Source::Linked)?;
-        let [stored, asked] = [only.record.key, write.key].map(|key| basis.keys.name(key));
+        let found = basis
+            .history
+            .found
+            .get(basis.history.position(Revision::first_of(main)))?;
+        let [stored, asked] = [found.record.key, write.key].map(|key| basis.keys.name(key));
         let bits: u32 = stored
             .iter()
             .zip(asked)
             .map(|(a, b)| (a ^ b).count_ones())
             .sum();
-        let is_unlogged = main <= basis.revision && !basis.history.timeline.may_put(only.record);
-        (stored.len() == asked.len() && bits == 1 && is_unlogged).then_some(only.record.key)
+        let is_unknown = newest[write.key.position()]
+            .is_none_or(|own| own.record.revision.main < main && own.is_compacted());
+        let is_expected = found.record.revision.main == main && main <= basis.revision;
+        (is_unknown && is_expected && stored.len() == asked.len() && bits == 1)
+            .then_some(found.record.key)
     })
 }
 
