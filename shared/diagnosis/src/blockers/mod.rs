@@ -8,6 +8,7 @@ mod cause;
 mod cause_tests;
 mod cluster;
 mod membership;
+mod promotion;
 pub(crate) mod quorum;
 mod removal;
 #[cfg(test)]

@@ -161,8 +161,8 @@ fn learner(observation: &mut Observation, index: u64, minutes: i64) {
 #[test]
 fn learners() {
     for (index, minutes, expected, severity) in [
-        (50_000, 1, "learner-present", Severity::Info),
-        (10_000, 1, "learner-present", Severity::Info),
+        (50_000, 1, "learner-present", Severity::Warning),
+        (10_000, 1, "learner-present", Severity::Warning),
         (44_000, 10, "learner-stalled", Severity::Degraded),
         (45_000, 10, "learner-stalled", Severity::Warning),
     ] {
@@ -305,7 +305,8 @@ fn an_address_that_matches_no_member_is_never_healthy() {
         let top = &report.findings[0];
         assert_eq!(top.id, "address-not-listed");
         assert_eq!(top.subject.to_string(), "member 10.0.0.9:2379");
-        assert!(report.findings.iter().all(|f| f.remedy.commands.is_empty()));
+        let mut commands = report.findings.iter().flat_map(|f| f.remedy.all_commands());
+        assert!(commands.all(|command| command.starts_with("kubectl etcd-health")));
     };
     for kind in [Refused, DialTimeout, Dns, UnknownCa] {
         check(1, &|m| silence(m, kind), Verdict::Degraded);
