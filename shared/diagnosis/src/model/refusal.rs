@@ -27,6 +27,13 @@ pub struct Refusal {
     pub overridden: bool,
 }
 
+impl RefusalId {
+    /// Whether it leaves a decision to the operator, and prints the command for each answer.
+    pub fn asks_for_consent(self) -> bool {
+        matches!(self, Self::MoreDataThanHere | Self::VoterBesideOne)
+    }
+}
+
 impl Refusal {
     pub fn new(id: RefusalId, sentence: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
@@ -39,6 +46,13 @@ impl Refusal {
             override_flag: id.override_flag().map(str::to_owned),
             overridden: false,
         }
+    }
+
+    /// Returns the line that names its commands which no test runs.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        let text = format!("{}\n{}", self.remedy, self.steps.join("\n"));
+        let of_choices = self.choices.iter().flat_map(|choice| &choice.commands);
+        crate::evidence::caveat(&text, self.commands.iter().chain(of_choices))
     }
 
     /// The refusal as it is printed.
@@ -56,8 +70,13 @@ impl Refusal {
         for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
             hint += &format!("\n  $ {}", indented(command, 4));
         }
+        hint.extend(self.caveat());
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
-        match &self.override_flag {
+        match self
+            .override_flag
+            .as_ref()
+            .filter(|_| self.choices.is_empty())
+        {
             Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),
             None => error,
         }
