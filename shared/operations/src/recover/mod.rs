@@ -33,4 +33,5 @@ mod workspace;
 
 pub(crate) use forced::{OtherData, other_data, unreplicated_writes};
 pub use operation::Recovery;
+pub use programs::{etcd_download, version_in};
 pub use record::Choices;
