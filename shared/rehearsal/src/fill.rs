@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cluster::etcd::{EtcdClient, EtcdError, wire};
+use etcd_api::{EtcdClient, EtcdError, wire};
 
 /// Enough keys to give the bucket the branch page that `damage` needs.
 const KEYS: usize = 1000;

@@ -40,6 +40,23 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("INSPECT_RUN_CASES", "300")],
     },
     Entry {
+        name: "helper-arm64",
+        what: "the node helper's tests and one replacement over ssh, with its arm64 build under qemu",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "helper_arm64",
+            "--test",
+            "etcd_services",
+            "--",
+            "commands::",
+            "arm64",
+        ],
+        env: &[],
+    },
+    Entry {
         name: "simulation",
         what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
         cargo: &["test", "--package=operations", "--lib", "simulation"],
@@ -147,12 +164,12 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,full-disk,ssh,rehearsal,systemd,k3s,rke2",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,full-disk,ssh,rehearsal,systemd,k3s,rke2",
         )],
     },
     Entry {
         name: "recover-kubeadm",
-        what: "recovery of a kubeadm cluster over ssh, with an open watch",
+        what: "recovery of a kubeadm cluster over ssh, with an open watch, and after a restore on one node",
         cargo: RECOVER,
         env: &[("ETCD_RECOVER_SCENARIOS", "kubeadm")],
     },
@@ -311,6 +328,18 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
     },
     Entry {
+        name: "maintenance-pauses",
+        what: "defrag with passwords and a learner on etcd 3.4, during a long election, and with a pause that outlasts the lock",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "passwords,election,pause")],
+    },
+    Entry {
+        name: "kubeadm-shrink",
+        what: "a healthy member is removed over ssh, but not while its node is the control-plane endpoint",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "shrink")],
+    },
+    Entry {
         name: "kubeadm-node-gone",
         what: "a destroyed node is removed with only a kubeconfig, and kubeadm joins its successor",
         cargo: KUBEADM,
@@ -318,9 +347,9 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "procedures",
-        what: "the commands that health prints for expired certificates, changed addresses and separate restores, on systemd",
+        what: "the commands that health prints for expired certificates, changed addresses and separate restores on systemd, and for Docker containers",
         cargo: PROCEDURES,
-        env: &[("ETCD_PROCEDURES_SOAK", "all-moved,restored,single")],
+        env: &[("ETCD_PROCEDURES_SOAK", "all-moved,restored,single,docker")],
     },
     Entry {
         name: "procedures-kubeadm",

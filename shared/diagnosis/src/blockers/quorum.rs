@@ -53,12 +53,12 @@ impl ClusterView<'_> {
     }
 
     /// A recovery needs the nodes themselves, because the API server is down without a quorum.
-    pub(crate) fn recover_with(&self, options: &str) -> String {
+    pub fn recover_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
         match self.observation.access.via {
             Via::Ssh | Via::Docker => self.commands().ours(command),
-            Via::Local if self.quorum.voters == 1 && self.separately_restored().is_empty() => {
+            Via::Local if self.quorum.voters == 1 && !self.is_divided() => {
                 self.commands().ours(command)
             }
             _ if flags.any(|flag| flag.starts_with("--docker-host")) => {
@@ -76,6 +76,12 @@ impl ClusterView<'_> {
 
     /// The least invasive way back to a quorum.
     pub(crate) fn quorum_remedy(&self) -> Remedy {
+        if self.quorum.voters == 0 {
+            let text = "The member list cannot be read without a login. Check the files of the stopped \
+                        members before you start anything. The dry run does that, and prints the \
+                        start commands or a recovery plan.";
+            return Remedy::new(text, [self.recover_command()]);
+        }
         if let Some(entry) = self.failed_join() {
             let text = format!(
                 "A second member was added and never started, and it cannot be removed without a \
@@ -100,10 +106,10 @@ impl ClusterView<'_> {
                  members' files and shows whether any write would be lost.",
                 labels(damaged)
             );
-            let running = intact.iter().filter(|m| m.is_own);
-            let mut commands: Vec<_> = running.flat_map(|m| run.backup(m.seen)).collect();
+            let is_one_running = intact.iter().any(|m| m.is_own);
+            let mut commands = Vec::from_iter(is_one_running.then(|| run.snapshot_command()));
             if !commands.is_empty() {
-                text += " The commands before it save an optional backup.";
+                text += " The command before it saves an optional backup.";
             }
             commands.push(self.recover_command());
             return Remedy::new(text, commands);
@@ -166,6 +172,9 @@ impl ClusterView<'_> {
 
 pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
+    if let Some(refusal) = view.login_refusal() {
+        return Some(refusal);
+    }
     if view.quorum_holds() {
         return None;
     }

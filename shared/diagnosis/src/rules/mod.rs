@@ -9,6 +9,7 @@ mod explain;
 mod family;
 mod grouping;
 mod histogram;
+mod histories;
 mod host_faults;
 mod joins;
 mod outage;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
-use cluster::machine::Machine;
 use containers::inspect::Source;
 use containers::recreate::{
     connect_missing, create, ensure_restart_policy, restart_policy, restarts,
@@ -14,6 +13,7 @@ use containers::recreate::{
 use diagnosis::model::ProcessState;
 use docker_client::{EngineError, ListFilter};
 use jiff::Timestamp;
+use machine::Machine;
 use serde_json::Value;
 
 use super::containers::Containers;
@@ -85,10 +85,13 @@ impl MemberManager for DockerNode {
         })
     }
 
-    async fn member_data(&self, _: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
+    async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let template = self.template().await?;
         self.invalidate();
         let runner = self.runner(&template).await?;
+        if let Some(runner) = runner.as_ref().filter(|_| access == DataAccess::Lock) {
+            data::create_data_dir(runner, &template.places).await?;
+        }
         Ok(runner.map(|runner| MemberData {
             runner: Rc::new(runner),
             places: template.places,

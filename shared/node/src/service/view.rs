@@ -4,9 +4,9 @@
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
-use cluster::systemd::UnitError;
 use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
+use machine::systemd::UnitError;
 
 use super::rancher::permanent_config_note;
 use super::service_type::{Program, Service, ServiceManager};
@@ -56,6 +56,7 @@ impl ServiceManager {
             forbidden: Vec::new(),
             record: seen.record,
             joins_itself: self.rancher.is_some(),
+            dependent_api_server: None,
             notes: Vec::new(),
         };
         view.data.paths_on_node = service.places.to_set_aside();

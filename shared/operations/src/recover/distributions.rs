@@ -3,8 +3,9 @@
 //! Distributions that would undo a recovery from outside, and their own procedures.
 
 use cluster::access::DiscoveredNode;
-use cluster::etcd::Endpoint;
-use cluster::systemd::{RancherServer, Source, Unit};
+use etcd_api::Endpoint;
+use machine::systemd::{RancherServer, Source, Unit};
+
 pub(crate) use diagnosis::distributions::rancher::reset::Server;
 use diagnosis::distributions::rancher::reset::{self, DATA, JOIN_CONFIG, MANIFEST};
 use diagnosis::model::{Observation, Refusal, RefusalId, Remedy};
@@ -42,6 +43,7 @@ pub(crate) async fn read_server(
         unit,
         data_directory: settings.path(""),
         drop_in_directory: settings.drop_in_directory.clone(),
+        snapshot_directory: settings.get("etcd-snapshot-dir").map(str::to_owned),
         fixed_server: fixed.map(|(value, source)| (value.to_owned(), source.to_string())),
         reset_command: reset.words,
         omitted: reset.omitted,
@@ -88,7 +90,7 @@ pub(crate) fn refusal<'a>(
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
             if distribution.joins_itself() {
-                refusal.steps = reset::general_steps(distribution, " --cluster-reset-restore-path=SNAPSHOT");
+                refusal.steps = reset::restore_steps(distribution, "UNCOMPRESSED_SNAPSHOT");
             }
             return Some(refusal);
         }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{Lock, create_private_dir, private_file};
-use cluster::machine::Metadata;
 use diagnosis::model::MemberId;
 use diagnosis::recovery::Database;
 use engine::Context;
@@ -18,6 +17,7 @@ use etcd_files::{
     sound_history,
 };
 use indicatif::ProgressBar;
+use machine::Metadata;
 use sha2::{Digest as _, Sha256};
 
 use super::workspace::Workspace;
@@ -94,7 +94,9 @@ pub(crate) async fn list(workspace: &Workspace) -> Result<Listing, ShownError> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
             let is_snapshot = name.ends_with(".snap") || name.ends_with(".snap.db");
-            if is_plain && (name == "db" || is_snapshot || segment_name(&name).is_some()) {
+            // An interrupted defragmentation leaves a copy, which a salvage can use.
+            let is_database = name == "db" || name.starts_with("db.tmp");
+            if is_plain && (is_database || is_snapshot || segment_name(&name).is_some()) {
                 listing.insert(
                     format!("{kind}/{name}"),
                     (format!("{directory}/{name}"), metadata),

@@ -23,6 +23,8 @@ pub struct Choices {
     pub destroyed: Vec<String>,
     #[serde(default)]
     pub salvage: bool,
+    #[serde(default)]
+    pub auth_was_off: bool,
     pub accept_data_loss: bool,
     pub etcdutl: Option<PathBuf>,
     pub etcd_binary: Option<PathBuf>,
@@ -55,6 +57,9 @@ pub(crate) struct MemberRecord {
     /// When its log had last been written at the time the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
+    /// The revision up to which hashes showed that the source has all of its writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_revision: Option<i64>,
 }
 
 /// The data that the new cluster starts with.

@@ -1,80 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads etcd's client certificates from a pod that has a shell.
+
 use std::time::Duration;
 
+use kubernetes::pods::exec;
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
 
-use crate::access::container::certificate_paths;
-use crate::kubernetes::pods::{Execution, exec};
-use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
-
-/// Prints files with nothing but what every shell has built in: the images have no `cat`.
+/// Prints files using only shell builtins, because the images have no `cat`.
 const SCRIPT: &str = "for f; do while IFS= read -r l || [ -n \"$l\" ]; do printf '%s\\n' \"$l\"; \
                       done <\"$f\"; printf '%s\\n' end-of-file; done";
 const END: &str = "end-of-file\n";
 
-/// Why the certificates did not come out of a pod.
+/// Why the certificates could not be read from a pod.
 #[derive(Debug)]
-pub enum Unread {
+pub enum ReadError {
     /// There is no shell in the image, so nothing can be read.
     NoShell,
     /// The exec failed for another reason, for example because the container has exited.
     NotRun(String),
-    /// A shell, but no complete set of files.
+    /// The pod has a shell, but no complete set of files.
     NoFiles,
     /// The API server or the kubelet refused.
     Refused(KubeError),
 }
 
-/// Where a pod keeps what a client needs, best first.
-pub fn paths(pod: &EtcdPod) -> Vec<[String; 3]> {
-    certificate_paths(
-        |name| pod.environment.get(name).cloned(),
-        &pod.process.config,
-    )
-}
-
-/// Reads client certificates into memory through a shell of the pod's own image.
-///
-/// # Errors
-/// [`Unread`].
+/// Reads client certificates into memory with the shell of the pod's image.
 pub async fn read(
     target: &KubeTarget,
     pod: &EtcdPod,
     deadline: Duration,
-) -> Result<TlsMaterial, Unread> {
-    let at = Execution {
-        namespace: &pod.namespace,
-        pod: &pod.name,
-        container: &pod.container,
-    };
+) -> Result<TlsMaterial, ReadError> {
+    let container = pod.container_ref();
     let mut has_shell = false;
-    for files in paths(pod) {
-        let mut words = vec!["sh", "-c", SCRIPT, "sh"];
-        words.extend(files.iter().map(String::as_str));
-        let output = exec(target, &at, &words, deadline)
+    for files in pod.certificate_paths() {
+        let mut command = vec!["sh", "-c", SCRIPT, "sh"];
+        command.extend(files.iter().map(String::as_str));
+        let output = exec(target, &container, &command, deadline)
             .await
-            .map_err(Unread::Refused)?;
+            .map_err(ReadError::Refused)?;
         if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {
-            return Err(Unread::NoShell);
+            return Err(ReadError::NoShell);
         }
         if output.code.is_none() {
-            return Err(Unread::NotRun(output.message));
+            return Err(ReadError::NotRun(output.message));
         }
         has_shell = true;
-        if let Some(tls) = material(&output.stdout, &files, pod) {
+        if let Some(tls) = parse_output(&output.stdout, &files, pod) {
             return Ok(tls);
         }
     }
     Err(if has_shell {
-        Unread::NoFiles
+        ReadError::NoFiles
     } else {
-        Unread::NoShell
+        ReadError::NoShell
     })
 }
 
-/// The three files of the script's output; nothing where one is missing or is no PEM.
-fn material(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
+/// Splits the script's output into the three files. Returns `None` if one is missing or is not PEM.
+fn parse_output(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
     let text = std::str::from_utf8(stdout).ok()?;
     let parts: Vec<&str> = text.split(END).collect();
     let [ca, cert, key, ""] = parts[..] else {
@@ -102,9 +87,9 @@ mod tests {
 
     #[test]
     fn the_script_prints_files_in_any_shell_without_any_program() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::write(&path, text).unwrap();
             path
         };

@@ -4,22 +4,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
+use kubernetes::pods::{log_tail, log_with_previous, pod_events};
+use kubernetes::{EtcdPod, KubeTarget};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::access::found::Arrival;
-use crate::kubernetes::pods::{Execution, log_tail, log_with_previous, pod_events};
-use crate::kubernetes::{EtcdPod, KubeTarget};
+use crate::access::nodes::SourceResult;
 
 /// Lines of a container's log that the diagnosis reads.
 const LOG_LINES: u32 = 600;
 
-/// Reads every pod's log and events at once; each comes through the channel when it is complete.
+/// Reads every pod's log and events concurrently, and sends each result as soon as it is complete.
 pub fn spawn(
     target: &Arc<KubeTarget>,
     pods: &[EtcdPod],
     deadline: Duration,
-) -> mpsc::UnboundedReceiver<Arrival<ProcessObservation>> {
+) -> mpsc::UnboundedReceiver<SourceResult<ProcessObservation>> {
     let (sender, receiver) = mpsc::unbounded_channel();
     for pod in pods.iter().cloned() {
         let target = Arc::clone(target);
@@ -31,30 +31,26 @@ pub fn spawn(
             );
             let mut process = pod.process;
             process.log = log;
-            // Events are a bonus: without the right to read them nothing is wrong.
+            // Events are optional, so a missing permission is not an error.
             if let (Some(facts), Ok(Ok(events))) = (&mut process.pod, events) {
                 facts.events = events;
             }
-            let _ = sender.send(Arrival::Found(process));
+            let _ = sender.send(SourceResult::Found(process));
         });
     }
     receiver
 }
 
-/// The end of a pod's log, with the life before where it does not just run.
+/// Reads the end of a pod's log, including the previous run if the container is down or has restarted.
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
-    let at = Execution {
-        namespace: &pod.namespace,
-        pod: &pod.name,
-        container: &pod.container,
-    };
+    let container = pod.container_ref();
     let began = Instant::now();
     let settled = pod.process.state == ProcessState::Running
         && pod.process.restart_count.unwrap_or_default() == 0;
     let lines = if settled {
-        log_tail(target, &at, LOG_LINES, false, deadline).await
+        log_tail(target, &container, LOG_LINES, false, deadline).await
     } else {
-        log_with_previous(target, &at, LOG_LINES, deadline).await
+        log_with_previous(target, &container, LOG_LINES, deadline).await
     };
     match lines {
         Ok(lines) => Probe::answered(

@@ -3,25 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_api::{Dialer, Endpoint};
 use futures_util::future::select_ok;
 use net::{TlsError, TlsMaterial, client_config};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::etcd::{Dialer, Endpoint};
+/// A machine on the same network responds in milliseconds, and one behind a firewall never does.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 
-/// A machine of the same network answers in milliseconds; one behind a firewall never does.
-const PATIENCE: Duration = Duration::from_millis(900);
-
-/// Whether one of the endpoints can be reached from here without the API server's help.
+/// Whether any endpoint can be reached without the API server. Fails if the certificates are unusable.
 ///
-/// Private addresses are the same in many places: what is there from here may be somebody's printer,
-/// which refuses the connection, or another cluster. So a member has to accept it, and to show a
-/// certificate that `tls` trusts. One of them does: else the API server would not have answered.
-///
-/// # Errors
-/// The certificates cannot be used.
-pub async fn straight(
+/// A private address may belong to another device or cluster on the user's network, so the server must
+/// accept the connection and present a certificate that `tls` trusts. At least one member is up, or the
+/// API server would not have responded.
+pub async fn is_reachable(
     endpoints: &[Endpoint],
     tls: &TlsMaterial,
     dial_timeout: Duration,
@@ -33,7 +29,7 @@ pub async fn straight(
     let attempts = endpoints.iter().map(|endpoint| {
         Box::pin(async move {
             let plain = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-            let is_there = matches!(timeout(PATIENCE, plain).await, Ok(Ok(_)));
+            let is_there = matches!(timeout(CONNECT_TIMEOUT, plain).await, Ok(Ok(_)));
             if is_there && dialer.stream(endpoint, true).await.is_ok() {
                 Ok(())
             } else {
@@ -51,7 +47,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_refuses_or_is_not_trusted_is_no_member() {
+    async fn a_closed_port_or_a_failed_handshake_is_unreachable() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = |port: u16, tls: bool| Endpoint {
             tls,
@@ -68,11 +64,11 @@ mod tests {
         };
         let reaches = async |endpoints: &[Endpoint]| {
             let limit = Duration::from_millis(200);
-            straight(endpoints, &tls, limit).await.unwrap()
+            is_reachable(endpoints, &tls, limit).await.unwrap()
         };
         assert!(reaches(&[at(closed, false), at(open, false)]).await);
         assert!(!reaches(&[at(closed, false)]).await);
-        // It takes the connection, and is no TLS server.
+        // The listener accepts the connection, but is not a TLS server.
         assert!(!reaches(&[at(open, true)]).await);
     }
 }

@@ -8,6 +8,7 @@ mod commands;
 mod data;
 mod defrag;
 mod faults;
+mod histories;
 mod host_faults;
 mod identity;
 mod joins;

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use diagnosis::model::{ProbeError, ProbeErrorKind};
+use etcd_api::EtcdError;
+use kubernetes::pods::ExecOutput;
 
-use crate::etcd::EtcdError;
-use crate::kubernetes::pods::ExecOutput;
-
-/// Why etcdctl got no answer, from what it wrote: its log lines have the cause, its last line the
-/// outcome.
+/// Classifies a failure of etcdctl. Its log lines give the cause, and its last line the outcome.
 pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     let text = output.stderr.as_str();
     let last = text
@@ -15,7 +13,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         .map(str::trim)
         .find(|line| !line.is_empty() && !line.starts_with('{'))
         .unwrap_or(&output.message);
-    let said = last.trim_start_matches("Error: ").to_owned();
+    let summary = last.trim_start_matches("Error: ").to_owned();
     if output.code.is_none() {
         return ProbeError {
             kind: ProbeErrorKind::Other,
@@ -25,7 +23,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
             ),
         };
     }
-    // Longest first: a deadline is how etcdctl ends whatever the connection met.
+    // The deadline comes last, because etcdctl reports it after any connection error.
     let classes = [
         ("connection refused", ProbeErrorKind::Refused),
         ("no route to host", ProbeErrorKind::NoRoute),
@@ -45,14 +43,14 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     ];
     let kind = classes
         .iter()
-        .find(|(words, _)| text.contains(words))
+        .find(|(phrase, _)| text.contains(phrase))
         .map_or(ProbeErrorKind::Other, |(_, kind)| *kind);
     let message = match kind {
         ProbeErrorKind::Refused => EtcdError::Refused {
             endpoint: endpoint.to_owned(),
         }
         .to_string(),
-        _ => format!("{endpoint} by etcdctl in its pod: {said}"),
+        _ => format!("{endpoint} by etcdctl in its pod: {summary}"),
     };
     ProbeError { kind, message }
 }

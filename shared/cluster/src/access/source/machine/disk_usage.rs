@@ -6,8 +6,7 @@ use std::cmp::Reverse;
 
 use diagnosis::model::{DiskEntry, FileSystem};
 use futures_util::future::join_all;
-
-use crate::machine::Machine;
+use machine::Machine;
 
 const MAX_ENTRIES: usize = 4;
 /// Measuring a node's container images can take minutes. `du` prints each entry when it is done.

@@ -6,7 +6,6 @@ mod disk_usage;
 mod distributions;
 mod evidence;
 mod host;
-mod installation;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
@@ -18,6 +17,5 @@ mod survey;
 mod tests;
 
 pub use distributions::{Search, find_installation};
-pub use installation::Installation;
 pub use process::{RunningServer, running_servers};
 pub use survey::{Survey, survey};

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state and the steps that all access methods share.
+
+use std::sync::Arc;
+
+use base::error::ShownError;
+use diagnosis::model::{AccessReport, ProcessObservation, Via};
+use etcd_api::{Endpoint, StreamFactory};
+use kubernetes::CurrentContext;
+use net::TlsMaterial;
+use tokio::sync::mpsc;
+
+use super::kube_task::{KubeReceiver, KubeTask};
+use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
+use crate::access::settings::disposable::Loopback;
+use crate::access::source::docker::{self, ContainerConfig};
+use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
+
+/// Multiplies the dial timeout for a node or an engine, which needs an ssh login and a new process on a
+/// machine that may be busy.
+pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
+
+pub(super) struct Opener {
+    pub settings: Arc<Settings>,
+    /// The certificates that the user gave.
+    pub tls: TlsMaterial,
+    pub via: Via,
+    pub context: Option<CurrentContext>,
+    pub kube: Option<KubeTask>,
+    pub notes: Vec<String>,
+    pub named: NamedTargets,
+    /// The hosts whose Docker engines should no longer be awaited.
+    pub silent: SilentHosts,
+}
+
+pub(super) type Processes = mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>;
+
+impl Opener {
+    pub(super) fn cached(&self, keys: &CacheKeys) -> Option<Topology> {
+        if self.settings.disposable.is_some() {
+            return None;
+        }
+        TopologyCache::in_home()?.find(keys)
+    }
+
+    pub(super) fn keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
+        let context = self.context.as_ref();
+        let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
+        CacheKeys::of(context, seeds, tls)
+    }
+
+    /// Starts querying the engines that the user named, if any, for the cluster at these endpoints.
+    pub(super) fn query_engines(
+        &mut self,
+        config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+        nodes: &[(String, String)],
+        seeds: &[Endpoint],
+    ) -> Result<Option<Processes>, ShownError> {
+        let settings = &self.settings;
+        let context = settings.docker_context.as_deref();
+        let (connecting, call) = (
+            settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
+            settings.command_timeout,
+        );
+        let targets = docker::targets(&settings.docker_hosts, context, nodes, connecting, call)?;
+        if targets.is_empty() {
+            return Ok(None);
+        }
+        let named = targets.iter().filter_map(docker::EngineTarget::named);
+        self.named.nodes.extend(named);
+        let (sender, receiver) = mpsc::unbounded_channel();
+        docker::spawn(
+            targets,
+            &self.discovery_options(seeds),
+            config_channel,
+            &sender,
+        );
+        Ok(Some(receiver))
+    }
+
+    pub(super) fn discovery_options(&self, seeds: &[Endpoint]) -> docker::DiscoveryOptions {
+        let settings = &self.settings;
+        docker::DiscoveryOptions {
+            read_certificates: settings.cert.is_none(),
+            dial_timeout: settings.dial_timeout,
+            label: settings.disposable.as_ref().map(|own| own.label.clone()),
+            ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
+            with_neighbours: settings.with_neighbours,
+            silent: self.silent.clone(),
+        }
+    }
+
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "the parts of one result, put together once"
+    )]
+    pub(super) fn finish(
+        self,
+        via: Via,
+        source: String,
+        seeds: Vec<Endpoint>,
+        tls: TlsMaterial,
+        processes: Option<Processes>,
+        kubernetes: Option<KubeReceiver>,
+        cached: Option<Topology>,
+    ) -> Result<Access, ShownError> {
+        let cache_keys = self.keys(&seeds, &tls);
+        let cached = cached.or_else(|| self.cached(&cache_keys));
+        let used_cache = cached
+            .as_ref()
+            .filter(|_| seeds.is_empty())
+            .map(|t| t.saved_at);
+        let seeds = match &cached {
+            Some(topology) if seeds.is_empty() => topology.endpoints(),
+            _ => seeds,
+        };
+        let expected = ExpectedCluster {
+            revision: cached.as_ref().map_or(0, |topology| topology.revision),
+            members: cached.map(|topology| topology.members).unwrap_or_default(),
+            named: self.named,
+        };
+        let processes = processes.unwrap_or_else(|| mpsc::unbounded_channel().1);
+        Ok(Access {
+            report: AccessReport {
+                via,
+                distribution: None,
+                source,
+                flags: self.settings.flags.clone(),
+                from_cache: used_cache,
+                notes: self.notes.clone(),
+                without_process: Vec::new(),
+            },
+            cache_keys,
+            seeds,
+            tls,
+            streams: streams(&self.settings),
+            etcdctl: None,
+            manifest_folders: Vec::new(),
+            login: self.settings.login.clone(),
+            processes,
+            kubernetes,
+            expected,
+            silent: self.silent,
+            settings: self.settings,
+        })
+    }
+}
+
+/// Returns the port mapping of a disposable cluster.
+fn streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
+    let own = settings.disposable.clone()?;
+    Some(Arc::new(Loopback(own)))
+}

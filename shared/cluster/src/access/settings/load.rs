@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use kubernetes::{KubeOptions, current_context};
+
+use super::{ContextFile, Environment, Settings, follows_context};
+use crate::access::args::AccessArgs;
+
+/// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Returns the options for the Kubernetes client.
+pub fn kube_options(settings: &Settings) -> KubeOptions {
+    let kube = &settings.kube;
+    let request_timeout = kube.request_timeout.unwrap_or(REQUEST_TIMEOUT);
+    KubeOptions {
+        kubeconfig: kube.kubeconfig.clone(),
+        fleet: kube.fleet.clone(),
+        context: kube.context.clone(),
+        cluster: kube.kube_cluster.clone(),
+        user: kube.kube_user.clone(),
+        impersonate: kube.as_user.clone(),
+        impersonate_groups: kube.as_group.clone(),
+        insecure: kube.kube_insecure_skip_tls_verify,
+        connect_timeout: Some(settings.dial_timeout),
+        request_timeout: (!request_timeout.is_zero()).then_some(request_timeout),
+    }
+}
+
+/// Merges flags, environment and the context's file.
+pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
+    let environment = Environment::from_process();
+    let bare = Settings::merge(args, &environment, None)?;
+    if !follows_context(args, &environment) {
+        return Ok(bare);
+    }
+    // A broken default kubeconfig must not stop a user who gave endpoints. `open` reports the error if
+    // the kubeconfig was named explicitly.
+    let context = current_context(&kube_options(&bare)).ok().flatten();
+    let file = match &context {
+        Some(context) => ContextFile::load(&context.name)?,
+        None => None,
+    };
+    Settings::merge(args, &environment, file.as_ref())
+}

@@ -1,0 +1,502 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Queries Docker engines for etcd containers, with their certificates and logs.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use diagnosis::model::{
+    EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
+};
+use docker_client::{
+    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
+};
+use etcd_api::Endpoint;
+use etcd_api::config::{endpoints_of, in_target_cluster, parse_config_file};
+use net::{Pem, TlsMaterial};
+use serde_json::Value;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use super::container::{
+    client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
+};
+use crate::access::args::DockerHostArg;
+use crate::access::nodes::silent_hosts::SilentHosts;
+use crate::access::nodes::{SourceResult, client_certificate};
+use crate::access::settings::named::NamedNode;
+
+/// Enough log lines for the last run of a crash loop, with its panic and goroutine traces.
+const LOG_LINES: u32 = 600;
+
+/// Once the client certificate is settled, how long the other engines may take to add their endpoints.
+const GRACE: Duration = Duration::from_millis(150);
+
+/// Larger than any certificate file.
+const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
+
+/// A Docker engine to query, and its node if that is known.
+#[derive(Clone)]
+pub struct EngineTarget {
+    pub node: Option<String>,
+    pub engine: Engine,
+    /// Whether the user named this engine, as opposed to a pattern or an ssh destination.
+    pub(crate) is_named: bool,
+}
+
+impl EngineTarget {
+    pub(crate) fn named(&self) -> Option<NamedNode> {
+        let place = self.engine.host().to_owned();
+        let url = url::Url::parse(&place).ok();
+        let host = url.as_ref().and_then(url::Url::host_str);
+        let host = host.map(|host| host.trim_matches(['[', ']']).to_owned());
+        let names = self.node.clone().into_iter().chain(host).collect();
+        self.is_named.then_some(NamedNode { place, names })
+    }
+}
+
+/// A container's etcd configuration, which is available before its log has been read.
+pub struct ContainerConfig {
+    pub config: EtcdConfig,
+    /// The client certificates that were read from the container.
+    pub tls: Option<TlsMaterial>,
+}
+
+/// Creates the engines for `--docker-host` and `--docker-context`. Patterns are expanded for each name
+/// and address in `nodes`. `connect_timeout` includes an ssh login, and `deadline` applies to each
+/// call.
+pub fn targets(
+    hosts: &[DockerHostArg],
+    context: Option<&str>,
+    nodes: &[(String, String)],
+    connect_timeout: Duration,
+    deadline: Duration,
+) -> Result<Vec<EngineTarget>, ShownError> {
+    let mut wanted: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
+    for host in hosts {
+        if host.is_pattern() {
+            for (node, address) in nodes {
+                let url = host.expand(node, address);
+                wanted.push((
+                    Some(node.clone()),
+                    EngineOptions {
+                        host: Some(url),
+                        ..Default::default()
+                    },
+                    false,
+                ));
+            }
+        } else {
+            let options = EngineOptions {
+                host: Some(host.url.clone()),
+                ..Default::default()
+            };
+            wanted.push((host.node.clone(), options, true));
+        }
+    }
+    if let Some(name) = context {
+        wanted.push((
+            None,
+            EngineOptions {
+                context: Some(name.to_owned()),
+                ..Default::default()
+            },
+            true,
+        ));
+    }
+    let environment = Environment::from_process();
+    let mut targets = Vec::new();
+    for (node, options, is_named) in wanted {
+        // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
+        let environment = Environment {
+            docker_host: None,
+            docker_context: None,
+            ..environment.clone()
+        };
+        let resolved = resolve(&options, &environment)?;
+        let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
+        let engine = engine.with_deadline(deadline);
+        targets.push(EngineTarget {
+            node,
+            engine,
+            is_named,
+        });
+    }
+    Ok(targets)
+}
+
+/// Returns the inspect data of an engine's etcd containers, optionally filtered by a `key=value` label.
+async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Value>, EngineError> {
+    let label = label.map(|label| ("label".to_owned(), label.to_owned()));
+    let filter = ListFilter {
+        all: true,
+        filters: label.into_iter().collect(),
+    };
+    let listed = engine.list_containers(&filter).await?;
+    let mut found = Vec::new();
+    for entry in listed.iter().filter(|entry| may_be_etcd(entry)) {
+        if let Some(id) = entry["Id"].as_str() {
+            match engine.inspect_container(id).await {
+                Ok(inspect) => found.push(inspect),
+                // The container was removed between the two calls.
+                Err(EngineError::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(newest_of_each_member(found))
+}
+
+/// Keeps one container for each member: a running one, or else the newest. Earlier replacements and the
+/// kubelet both leave stopped containers behind.
+fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
+    let rank = |inspect: &Value| {
+        let process = process_from_inspect(inspect, "");
+        let alive = match process.state {
+            ProcessState::Running | ProcessState::Paused | ProcessState::Restarting => 1,
+            _ => 0,
+        };
+        (
+            alive,
+            inspect["Created"].as_str().unwrap_or_default().to_owned(),
+        )
+    };
+    found.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
+    let mut seen = Vec::new();
+    found.retain(|inspect| {
+        let config = process_from_inspect(inspect, "").config;
+        let key = (
+            config.get("name").unwrap_or("default").to_owned(),
+            config.get("data-dir").unwrap_or_default().to_owned(),
+            config
+                .get("listen-client-urls")
+                .unwrap_or_default()
+                .to_owned(),
+            // If the settings are in a file, the mounts distinguish the members.
+            match &config.config_file {
+                Some(file) => format!("{file} {}", inspect["Mounts"]),
+                None => String::new(),
+            },
+        );
+        let new = !seen.contains(&key);
+        seen.push(key);
+        new
+    });
+    found
+}
+
+/// Returns the containers of the target cluster, and the names of the others.
+fn split_by_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
+    let configs: Vec<EtcdConfig> = found.iter().map(config_from_inspect).collect();
+    let belong = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
+    let (mut own, mut others) = (Vec::new(), Vec::new());
+    for (inspect, belongs) in found.into_iter().zip(belong) {
+        if belongs {
+            own.push(inspect);
+        } else {
+            others.push(process_from_inspect(&inspect, "").name);
+        }
+    }
+    (own, others)
+}
+
+/// Options for finding etcd containers.
+#[derive(Clone)]
+pub struct DiscoveryOptions {
+    /// Whether to read client certificates from the containers.
+    pub read_certificates: bool,
+    pub dial_timeout: Duration,
+    /// Restricts the search to containers with this `key=value` label.
+    pub label: Option<String>,
+    /// The client ports of the target cluster, if they are known.
+    pub ports: Vec<u16>,
+    /// Whether to include the containers of other etcd clusters.
+    pub with_neighbours: bool,
+    /// The hosts that are not worth waiting for.
+    pub silent: SilentHosts,
+}
+
+/// Queries all engines concurrently, and sends each container's configuration and then its full
+/// observation. Both channels close when every engine has responded or timed out.
+pub fn spawn(
+    targets: Vec<EngineTarget>,
+    options: &DiscoveryOptions,
+    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
+) {
+    for target in targets {
+        let options = options.clone();
+        let config_channel = config_channel.clone();
+        let processes = processes.clone();
+        tokio::spawn(async move {
+            let place = target.engine.host().to_owned();
+            // A busy node gets the full timeouts of `targets`, because its log may show the cause of
+            // the failure. A silent node must not delay the report.
+            let began = Instant::now();
+            let found = etcd_containers(&target.engine, options.label.as_deref());
+            // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
+            let minimum_wait = tokio::time::sleep(options.dial_timeout);
+            let given_up =
+                async { tokio::join!(options.silent.wait_until_silent(&place), minimum_wait) };
+            let found = tokio::select! {
+                found = found => found,
+                _ = given_up => Err(EngineError::TimedOut {
+                    host: place.clone(),
+                    what: "the list of containers".to_owned(),
+                    seconds: began.elapsed().as_secs(),
+                }),
+            };
+            let found = found.map(|found| match options.with_neighbours {
+                true => (found, Vec::new()),
+                false => split_by_cluster(found, &options.ports),
+            });
+            match found {
+                Ok((found, others)) if found.is_empty() => {
+                    let mut why = format!("{place} has no etcd container");
+                    if !others.is_empty() {
+                        why += &format!(" except for another etcd cluster ({})", others.join(", "));
+                    }
+                    let error = ShownError::unknown(why);
+                    let _ = processes.send(SourceResult::Missing { place, error });
+                }
+                Ok((found, _)) => {
+                    for inspect in found {
+                        let certificates = options.read_certificates;
+                        observe_container(
+                            &target,
+                            inspect,
+                            certificates,
+                            &config_channel,
+                            &processes,
+                        )
+                        .await;
+                    }
+                }
+                Err(error) => {
+                    let _ = processes.send(SourceResult::Missing {
+                        place,
+                        error: error.into(),
+                    });
+                }
+            }
+        });
+    }
+}
+
+/// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
+/// After the first certificate, the other engines get `confirm_timeout` to confirm it. If no container
+/// is found, this returns when the last engine has finished or timed out.
+pub async fn collect_endpoints(
+    config_channel: &mut mpsc::UnboundedReceiver<ContainerConfig>,
+    confirm_timeout: Duration,
+) -> (Vec<Endpoint>, Option<TlsMaterial>) {
+    let mut seeds: Vec<Endpoint> = Vec::new();
+    let mut found: Vec<TlsMaterial> = Vec::new();
+    let mut deadline: Option<Instant> = None;
+    loop {
+        let container = match deadline {
+            Some(at) => timeout_at(at, config_channel.recv()).await.unwrap_or(None),
+            None => config_channel.recv().await,
+        };
+        let Some(container) = container else { break };
+        for endpoint in endpoints_of(&container.config) {
+            if !seeds.contains(&endpoint) {
+                seeds.push(endpoint);
+            }
+        }
+        found.extend(container.tls);
+        let wait = if seeds.is_empty() {
+            None
+        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
+            Some(GRACE)
+        } else {
+            let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
+            is_usable.then_some(confirm_timeout)
+        };
+        let limit = wait.map(|wait| Instant::now() + wait);
+        deadline = deadline.into_iter().chain(limit).min();
+    }
+    let best = client_certificate::best(&found);
+    (seeds, best.map(|index| found.swap_remove(index)))
+}
+
+async fn observe_container(
+    target: &EngineTarget,
+    inspect: Value,
+    read_certificates: bool,
+    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
+) {
+    let host = target.engine.host();
+    let mut process = process_from_inspect(&inspect, host);
+    process.node.clone_from(&target.node);
+    let id = process.id.clone().unwrap_or_default();
+    process.config = resolve_config_file(&target.engine, &id, process.config).await;
+    let certificates = async {
+        if read_certificates {
+            read_client_certificate(&target.engine, &id, &inspect, &process.config).await
+        } else {
+            None
+        }
+    };
+    let log = read_log(&target.engine, &id, &process.name);
+    let ((), log) = tokio::join!(
+        async {
+            let tls = certificates.await;
+            // The members can be probed while the log is still being read.
+            let _ = config_channel.send(ContainerConfig {
+                config: process.config.clone(),
+                tls,
+            });
+        },
+        log
+    );
+    process.log = log;
+    let _ = processes.send(SourceResult::Found(process));
+}
+
+/// Returns the settings in `--config-file` if it can be read, because etcd then ignores its other flags
+/// and its environment.
+async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
+    let Some(path) = config.config_file.clone() else {
+        return config;
+    };
+    match read_text(engine, container, &path).await {
+        Some(text) => parse_config_file(&path, &text).unwrap_or(config),
+        None => config,
+    }
+}
+
+/// Reads a small text file from a running or stopped container.
+async fn read_text(engine: &Engine, container: &str, path: &str) -> Option<String> {
+    let pem = read_pem(engine, container, path).await?;
+    String::from_utf8(pem.text).ok()
+}
+
+/// Reads the end of a container's log.
+async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
+    let began = std::time::Instant::now();
+    match engine.logs_tail(id, LOG_LINES, None).await {
+        Ok(lines) => Probe::answered(
+            LogTail {
+                source: format!("docker logs {name} on {}", engine.host()),
+                lines: lines.into_iter().map(|line| line.text).collect(),
+            },
+            began.elapsed(),
+        ),
+        Err(error) => Probe::failed(ProbeErrorKind::Other, ShownError::from(error).message()),
+    }
+}
+
+/// Reads the first complete set of client certificate files in the container.
+async fn read_client_certificate(
+    engine: &Engine,
+    id: &str,
+    inspect: &Value,
+    config: &EtcdConfig,
+) -> Option<TlsMaterial> {
+    for [ca, cert, key] in client_certificate_paths(inspect, config) {
+        let (ca, cert, key) = tokio::join!(
+            read_pem(engine, id, &ca),
+            read_pem(engine, id, &cert),
+            read_pem(engine, id, &key)
+        );
+        if let (Some(ca), Some(cert), Some(key)) = (ca, cert, key) {
+            return Some(TlsMaterial {
+                ca: Some(ca),
+                cert: Some(cert),
+                key: Some(key),
+                insecure: false,
+            });
+        }
+    }
+    None
+}
+
+async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
+    let mut path = path.to_owned();
+    // Follow a few symbolic links, as used by projected volumes and `current.pem`.
+    for _ in 0..4 {
+        let entries = engine
+            .read_archive(id, &path, CERTIFICATE_LIMIT_BYTES)
+            .await
+            .ok()?;
+        let entry = entries.into_iter().next()?;
+        match entry.kind {
+            EntryKind::File => {
+                let origin = format!("{path} in the etcd container on {}", engine.host());
+                return Some(Pem {
+                    origin,
+                    text: entry.bytes,
+                });
+            }
+            EntryKind::Symlink { target } if target.starts_with('/') => path = target,
+            EntryKind::Symlink { target } => {
+                let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+                path = format!("{directory}/{target}");
+            }
+            _ => return None,
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The engines answer further apart than [`GRACE`], and a last one never does.
+    async fn chosen(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
+        let (sender, mut config_channel) = mpsc::unbounded_channel();
+        let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
+        let engines = async {
+            for &tls in arrivals {
+                let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
+                sender.send(ContainerConfig { config, tls }).unwrap();
+                tokio::time::sleep(GRACE * 2).await;
+            }
+        };
+        let ((seeds, tls), ()) = tokio::join!(
+            collect_endpoints(&mut config_channel, confirm_timeout),
+            engines
+        );
+        assert_eq!(seeds.len(), 1);
+        tls
+    }
+
+    #[tokio::test]
+    async fn a_broken_node_that_answers_first_does_not_supply_the_certificate() {
+        let [valid, broken @ ..] = &client_certificate::tests::examples();
+        for broken in broken {
+            let tls = chosen(&[broken, valid, valid], Duration::from_secs(60)).await;
+            assert_eq!(tls.as_ref(), Some(valid));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_unconfirmed_certificate_is_used_if_the_other_engines_stay_silent() {
+        let [valid, ..] = &client_certificate::tests::examples();
+        let tls = chosen(&[valid], GRACE).await;
+        assert_eq!(tls.as_ref(), Some(valid));
+    }
+
+    #[test]
+    fn the_events_etcd_of_a_node_is_left_out_and_named() {
+        let inspect = |name: &str, client: u16, peer: u16| {
+            serde_json::json!({
+                "Name": format!("/{name}"), "State": {"Status": "running"},
+                "Config": {"Cmd": ["/usr/local/bin/etcd"], "Env": [
+                    format!("ETCD_NAME={name}"),
+                    format!("ETCD_ADVERTISE_CLIENT_URLS=https://10.0.0.1:{client}"),
+                    format!("ETCD_INITIAL_CLUSTER={name}=https://10.0.0.1:{peer}"),
+                ]}
+            })
+        };
+        let main = inspect("etcd1", 2379, 2380);
+        let events = inspect("etcd1-events", 2381, 2382);
+        let other = vec!["etcd1-events".to_owned()];
+        let both = split_by_cluster(vec![events.clone(), main.clone()], &[]);
+        assert_eq!(both, (vec![main], other.clone()));
+        assert_eq!(split_by_cluster(vec![events], &[]), (Vec::new(), other));
+    }
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use jiff::Timestamp;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::dial::{Dialer, Stream};
+use super::{Endpoint, EtcdError};
+
+/// `/metrics` of a busy member is about 150 kB; a page larger than this is not etcd's.
+const MAX_PAGE_BYTES: usize = 8 * 1024 * 1024;
+
+/// A response from one of etcd's HTTP endpoints.
+#[derive(Clone, Debug)]
+pub struct HttpPage {
+    pub status: u16,
+    pub body: String,
+    /// The server's clock, from its Date header (whole seconds).
+    pub date: Option<Timestamp>,
+    /// When the response arrived, by the local clock.
+    pub received: Timestamp,
+    /// The time from sending the request to receiving the response headers.
+    pub took: Duration,
+}
+
+/// An HTTP/1 connection for sequential requests.
+pub struct HttpConnection {
+    endpoint: Endpoint,
+    sender: http1::SendRequest<Empty<Bytes>>,
+    driver: JoinHandle<()>,
+}
+
+impl HttpConnection {
+    pub async fn open(dialer: &Dialer, endpoint: &Endpoint) -> Result<Self, EtcdError> {
+        Self::over(dialer.stream(endpoint, false).await?, endpoint).await
+    }
+
+    /// Starts HTTP on an open stream.
+    pub async fn over(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Result<Self, EtcdError> {
+        let (sender, connection) = http1::handshake(TokioIo::new(stream))
+            .await
+            .map_err(|error| from_hyper(endpoint, "HTTP", &error))?;
+        let driver = tokio::spawn(async move {
+            // The affected request reports any error.
+            let _ = connection.await;
+        });
+        Ok(Self {
+            endpoint: endpoint.clone(),
+            sender,
+            driver,
+        })
+    }
+
+    /// Sends a GET request. The connection cannot be reused after an error.
+    pub async fn get(&mut self, path: &str, call_timeout: Duration) -> Result<HttpPage, EtcdError> {
+        let call = format!("GET {path}");
+        timeout(call_timeout, self.send(path, &call))
+            .await
+            .unwrap_or_else(|_| {
+                Err(EtcdError::NoAnswer {
+                    endpoint: self.endpoint.to_string(),
+                    call: call.clone(),
+                    timeout: call_timeout,
+                })
+            })
+    }
+
+    async fn send(&mut self, path: &str, call: &str) -> Result<HttpPage, EtcdError> {
+        let endpoint = &self.endpoint;
+        let request = http::Request::get(path)
+            .header(http::header::HOST, endpoint.authority())
+            .body(Empty::<Bytes>::new())
+            .map_err(|error| broken(endpoint, call, error.to_string()))?;
+        let began = std::time::Instant::now();
+        let answer = self
+            .sender
+            .send_request(request)
+            .await
+            .map_err(|error| from_hyper(endpoint, call, &error))?;
+        let (received, took) = (Timestamp::now(), began.elapsed());
+        let status = answer.status().as_u16();
+        let date = answer
+            .headers()
+            .get(http::header::DATE)
+            .and_then(|value| value.to_str().ok())
+            .and_then(|text| jiff::fmt::rfc2822::parse(text).ok())
+            .map(|zoned| zoned.timestamp());
+        let body = Limited::new(answer.into_body(), MAX_PAGE_BYTES)
+            .collect()
+            .await
+            .map_err(|error| broken(endpoint, call, error.to_string()))?
+            .to_bytes();
+        Ok(HttpPage {
+            status,
+            // The strict check is several times faster than the lossy conversion.
+            body: String::from_utf8(body.into())
+                .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
+            date,
+            received,
+            took,
+        })
+    }
+}
+
+impl Drop for HttpConnection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+fn broken(endpoint: &Endpoint, call: &str, why: String) -> EtcdError {
+    EtcdError::Broken {
+        endpoint: endpoint.to_string(),
+        call: call.to_owned(),
+        why,
+    }
+}
+
+fn from_hyper(endpoint: &Endpoint, call: &str, error: &hyper::Error) -> EtcdError {
+    let mut source: Option<&(dyn std::error::Error + 'static)> = Some(error);
+    while let Some(inner) = source {
+        if let Some(io) = inner.downcast_ref::<std::io::Error>() {
+            return EtcdError::from_stream(&endpoint.to_string(), call, io);
+        }
+        source = inner.source();
+    }
+    if error.is_parse() {
+        return EtcdError::NotEtcd {
+            endpoint: endpoint.to_string(),
+            why: "it does not support HTTP".to_owned(),
+        };
+    }
+    let why = "the server closed it without responding".to_owned();
+    broken(endpoint, call, why)
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::node_service::{control_plane, endpoints_on};
+use crate::model::objects::{kubelet_version, node_label};
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
+
+/// How to recognise the providers that manage the control plane and give no access to etcd.
+const MANAGED: &[(Marker, &str)] = &[
+    (Marker::Version("-eks-"), "Amazon EKS"),
+    (Marker::Version("-gke."), "Google GKE"),
+    (Marker::Label("kubernetes.azure.com/cluster"), "Azure AKS"),
+    (
+        Marker::Label("doks.digitalocean.com/node-id"),
+        "DigitalOcean",
+    ),
+    (
+        Marker::Label("ibm-cloud.kubernetes.io/worker-id"),
+        "IBM Cloud",
+    ),
+    (Marker::Label("k8s.scaleway.com/pool"), "Scaleway Kapsule"),
+    (
+        Marker::Label("oci.oraclecloud.com/fault-domain"),
+        "Oracle OKE",
+    ),
+    (Marker::Label("lke.linode.com/pool-id"), "Linode LKE"),
+];
+
+#[derive(Clone, Copy)]
+enum Marker {
+    Version(&'static str),
+    Label(&'static str),
+}
+
+/// Returns the cloud provider that runs this cluster's control plane, if there is one.
+pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
+    let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
+        Marker::Version(part) => objects.any_version_contains(part),
+        Marker::Label(label) => objects
+            .nodes
+            .iter()
+            .any(|node| node_label(node, label).is_some()),
+    })?;
+    control_plane(objects).is_empty().then_some(provider)
+}
+
+/// The fallback. Explains why no etcd is visible, or else assumes that it runs on the default port of
+/// the control-plane nodes.
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
+    let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
+    let nowhere = |what: String, note: String| {
+        let mut found = EtcdDeployment::without_pods(what, Placement::Nowhere);
+        found.notes.push(note);
+        Some(found)
+    };
+    if objects.of_one_namespace {
+        return nowhere(
+            "not in that namespace".to_owned(),
+            "no pod in the specified namespace runs etcd".to_owned(),
+        );
+    }
+    if let Some(provider) = managed_by(objects) {
+        return nowhere(
+            format!("managed by {provider}"),
+            format!("this cluster is managed by {provider}, which does not give access to etcd"),
+        );
+    }
+    if has_label("microk8s.io/cluster") {
+        return nowhere(
+            "MicroK8s with dqlite".to_owned(),
+            "this is MicroK8s, whose datastore is dqlite, not etcd".to_owned(),
+        );
+    }
+    if objects.any_version_contains("+k3s") {
+        // With embedded etcd the nodes would have the etcd role.
+        return nowhere(
+            "k3s without embedded etcd".to_owned(),
+            "this is k3s without the etcd role on any node: it uses sqlite, or the external \
+             datastore in --datastore-endpoint"
+                .to_owned(),
+        );
+    }
+    if objects.any_version_contains("+k0s") && control_plane(objects).is_empty() {
+        return nowhere(
+            "on k0s controllers".to_owned(),
+            "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
+             controller, or specify the members with `--endpoints`"
+                .to_owned(),
+        );
+    }
+    let nodes = control_plane(objects);
+    if nodes.is_empty() {
+        let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet_version).collect();
+        let note = if kubelets.is_empty() {
+            "the cluster has no nodes that could run etcd".to_owned()
+        } else {
+            "no node runs etcd or the control plane: either the cluster is managed \
+             by a provider, or its datastore is not etcd (k3s with sqlite, MicroK8s \
+             with dqlite)"
+                .to_owned()
+        };
+        return nowhere("not visible through the Kubernetes API".to_owned(), note);
+    }
+    let mut found = EtcdDeployment::without_pods(
+        "assumed to be a service on the control plane nodes",
+        Placement::Nodes,
+    );
+    found.endpoints = endpoints_on(&nodes);
+    Some(found)
+}

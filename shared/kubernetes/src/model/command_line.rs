@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reconstructs etcd's command line and environment from a pod's specification.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{Container, Pod};
+
+/// Returns the container's variables that have a literal value or refer to a field of the pod.
+pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, String> {
+    let mut known = BTreeMap::new();
+    for variable in container.env.iter().flatten() {
+        let value = match (&variable.value, &variable.value_from) {
+            (Some(value), _) => Some(expand_variables(value, &known)),
+            (None, Some(source)) => source
+                .field_ref
+                .as_ref()
+                .and_then(|field| field_of(pod, &field.field_path)),
+            (None, None) => Some(String::new()),
+        };
+        if let Some(value) = value {
+            known.insert(variable.name.clone(), value);
+        }
+    }
+    known
+}
+
+fn field_of(pod: &Pod, path: &str) -> Option<String> {
+    let status = pod.status.as_ref();
+    match path {
+        "metadata.name" => pod.metadata.name.clone(),
+        "metadata.namespace" => pod.metadata.namespace.clone(),
+        "spec.nodeName" => pod.spec.as_ref()?.node_name.clone(),
+        "status.podIP" => status?.pod_ip.clone(),
+        "status.hostIP" => status?.host_ip.clone(),
+        _ => None,
+    }
+}
+
+/// Returns etcd's command line. If the container runs a script, it extracts the `etcd` command and adds
+/// the script's `ETCD_…` assignments to `environment`.
+pub(super) fn etcd_arguments(
+    container: &Container,
+    environment: &mut BTreeMap<String, String>,
+) -> Vec<String> {
+    let command = container.command.iter().flatten();
+    let all: Vec<&String> = command.chain(container.args.iter().flatten()).collect();
+    let script = all
+        .iter()
+        .find(|word| !word.starts_with('-') && word.contains(char::is_whitespace));
+    let Some(script) = script else {
+        return all
+            .iter()
+            .map(|word| expand_variables(word, environment))
+            .collect();
+    };
+    // This only approximates shell syntax.
+    let script = script.replace("\\\n", " ");
+    let words: Vec<&str> = script
+        .split_whitespace()
+        .map(|word| word.trim_matches(['"', '\'']))
+        .collect();
+    for word in &words {
+        if let Some((name, value)) = word.split_once('=')
+            && name.starts_with("ETCD_")
+            && !value.contains("$(")
+        {
+            let value = expand_variables(value.trim_matches(['"', '\'', ';']), environment);
+            environment.insert(name.to_owned(), value);
+        }
+    }
+    // `etcd` also occurs in paths and comments. Take the last one followed by a flag or by nothing.
+    let start = (0..words.len()).rev().find(|&at| {
+        !words[at].contains('=')
+            && words[at].rsplit('/').next() == Some("etcd")
+            && words.get(at + 1).is_none_or(|next| next.starts_with('-'))
+    });
+    words[start.unwrap_or(0)..]
+        .iter()
+        .take_while(|word| start.is_none() || !matches!(**word, "||" | "&&" | "|" | "&" | ";"))
+        .map(|word| expand_variables(word, environment))
+        .collect()
+}
+
+/// Expands Kubernetes' `$(NAME)` and the shell's `${NAME}`. Unknown variables are left unchanged.
+fn expand_variables(text: &str, known: &BTreeMap<String, String>) -> String {
+    let mut result = String::new();
+    let mut rest = text;
+    while let Some(at) = rest.find('$') {
+        result.push_str(&rest[..at]);
+        let after = &rest[at + 1..];
+        let close = match after.chars().next() {
+            Some('(') => ')',
+            Some('{') => '}',
+            _ => {
+                result.push('$');
+                rest = after;
+                continue;
+            }
+        };
+        let value = after
+            .find(close)
+            .and_then(|end| Some((known.get(&after[1..end])?, end)));
+        match value {
+            Some((value, end)) => {
+                result.push_str(value);
+                rest = &after[end + 1..];
+            }
+            None => {
+                result.push('$');
+                rest = after;
+            }
+        }
+    }
+    result.push_str(rest);
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_spellings_of_a_variable_are_replaced() {
+        let known = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
+        assert_eq!(expand_variables("x$(A)y${A}", &known), "x1y1");
+        assert_eq!(expand_variables("$A $(B) ${B}$", &known), "$A $(B) ${B}$");
+    }
+
+    #[test]
+    fn only_the_etcd_command_and_variables_are_read_from_a_script() {
+        let read = |script: &str| {
+            let container = Container {
+                command: Some(["/bin/sh", "-c", script].map(str::to_owned).to_vec()),
+                ..Container::default()
+            };
+            let mut environment = BTreeMap::from([("NODE_a".to_owned(), "a".to_owned())]);
+            let words = etcd_arguments(&container, &mut environment);
+            (words, environment.remove("ETCD_NAME"))
+        };
+        let long = "ETCD_INITIAL_CLUSTER=$(find-them --cert=/x --data-dir=/var/lib/etcd)\n\
+                    export ETCD_NAME=${NODE_a}\nexec nice -n -19 etcd \\\n  --logger=zap \\\n  \
+                    --listen-peer-urls=https://0.0.0.0:2380 --data-dir=/etcd || mv -f /a /b";
+        assert_eq!(
+            read(long),
+            (
+                [
+                    "etcd",
+                    "--logger=zap",
+                    "--listen-peer-urls=https://0.0.0.0:2380",
+                    "--data-dir=/etcd"
+                ]
+                .map(str::to_owned)
+                .to_vec(),
+                Some("a".to_owned())
+            )
+        );
+        let last = "exec etcd --name=a \\\n --data-dir=/var/lib/etcd";
+        assert_eq!(read(last).0.len(), 3);
+        let short = "ETCD_INITIAL_CLUSTER_STATE=$(cat /state) /usr/bin/etcd";
+        assert_eq!(read(short), (vec!["/usr/bin/etcd".to_owned()], None));
+    }
+}

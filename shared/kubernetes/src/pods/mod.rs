@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Exec, port-forward, logs and events for a pod.
+
+mod events;
+mod exec;
+mod log;
+mod port_forward;
+
+pub use events::pod_events;
+pub use exec::{ContainerRef, ExecOutput, exec, exec_agent};
+pub use log::{log_tail, log_with_previous};
+pub use port_forward::port_forward;
