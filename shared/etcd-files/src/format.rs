@@ -2,6 +2,9 @@
 
 //! The building blocks of etcd's files, for the crate that writes new ones.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
+
 pub use crate::files::{Files, find_files, names_in, snapshot_database_index};
 pub use crate::layout::{
     BranchElement, BucketHeader, KeyValue, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader,
@@ -14,3 +17,11 @@ pub use crate::wal::{
     encode_frame, frame_at, messages,
 };
 pub use crate::window::Window;
+
+/// Returns a hash for comparing values within this process. Its key is random, because a client can
+/// choose values that have the same checksum.
+#[inline(never)]
+pub fn value_digest(value: &[u8]) -> u64 {
+    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    KEY.hash_one(value)
+}
