@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! By which name a program was called, hence by which name it calls itself: `kubectl etcd-health`
-//! where kubectl ran it, `kubectl-etcd_health` where a person did.
+//! Chooses the name that a plugin uses in its output: `kubectl etcd-health` if kubectl ran it, or
+//! `kubectl-etcd_health` if the user did.
 //!
-//! kubectl replaces itself by the plugin and gives it the full path of the file that it found on
-//! PATH as `argv[0]` (kubernetes/kubectl, pkg/cmd/plugin.go), links followed or not; a shell and
-//! `sudo` give the word as it was typed. So what is called by the very path that a search of PATH
-//! finds was called by kubectl, or could have been.
+//! kubectl passes the full path that it found on PATH as `argv[0]` (kubernetes/kubectl,
+//! pkg/cmd/plugin.go). A shell and `sudo` pass the word that was typed. If `argv[0]` equals the
+//! result of a PATH search, kubectl therefore ran the plugin or could have.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -15,16 +14,15 @@ use std::sync::OnceLock;
 
 use clap::Command;
 
-/// The names of one program.
 #[derive(Clone, Copy, Debug)]
 pub struct Names {
-    /// As a plugin: `kubectl etcd-health`.
+    /// The kubectl command, such as `kubectl etcd-health`.
     pub plugin: &'static str,
-    /// Its own file: `kubectl-etcd_health`.
+    /// The binary's name, such as `kubectl-etcd_health`.
     pub file: &'static str,
 }
 
-/// The kubectl plugins of this project, which speak of each other.
+/// Both plugins, because each mentions the other in its output.
 pub const PLUGINS: [Names; 2] = [
     Names {
         plugin: "kubectl etcd-health",
@@ -36,15 +34,15 @@ pub const PLUGINS: [Names; 2] = [
     },
 ];
 
-/// Whether this process was called directly; unset: as a plugin.
+/// Whether this process was run without kubectl. Unset counts as false.
 static DIRECT: OnceLock<bool> = OnceLock::new();
 
 impl Names {
-    /// The name that this process was called by; what it says from here on uses it.
+    /// Returns the name that this process was invoked by, and records it for all later output.
     pub fn remember(&self, argv0: Option<&OsStr>) -> &'static str {
         let found = which::which(self.file).ok();
         let direct = !is_plugin_call(argv0.unwrap_or_default(), found);
-        // A second call in one process (a test) keeps the first answer.
+        // Only tests call this twice. The first result is kept.
         if *DIRECT.get_or_init(|| direct) {
             self.file
         } else {
@@ -53,13 +51,13 @@ impl Names {
     }
 }
 
-/// Whether kubectl called: by the full path of the file that PATH leads to.
+/// Returns whether `argv0` is the absolute path found on PATH, which is what kubectl passes.
 fn is_plugin_call(argv0: &OsStr, found: Option<PathBuf>) -> bool {
     let called = Path::new(argv0);
     called.is_absolute() && found.is_some_and(|found| is_same(&found, called))
 }
 
-/// On Windows the ending that PATHEXT adds is written large here and small by kubectl.
+/// Ignores case on Windows, where `which` appends `.EXE` and kubectl appends `.exe`.
 fn is_same(found: &Path, called: &Path) -> bool {
     if cfg!(windows) {
         found.as_os_str().eq_ignore_ascii_case(called)
@@ -68,33 +66,33 @@ fn is_same(found: &Path, called: &Path) -> bool {
     }
 }
 
-/// A text for people, with the plugins called as this process was: directly, they are named by
-/// their files, because a machine without kubectl has nothing else.
-pub fn in_own_words(text: &str) -> Cow<'_, str> {
+/// Replaces the plugins' commands with their binary names if this process was run directly, because
+/// the machine may have no kubectl.
+pub fn with_invoked_names(text: &str) -> Cow<'_, str> {
     if DIRECT.get() == Some(&true) {
-        by_file(text)
+        with_binary_names(text)
     } else {
         Cow::Borrowed(text)
     }
 }
 
-/// The examples below every command's help, with the plugins called as this process was.
-pub fn examples_in_own_words(command: Command) -> Command {
-    examples_as(command, &|text| in_own_words(text).into_owned())
+/// Applies [`with_invoked_names`] to the examples in every command's help.
+pub fn examples_with_invoked_names(command: Command) -> Command {
+    rewrite_examples(command, &|text| with_invoked_names(text).into_owned())
 }
 
-/// The same, told otherwise.
-pub fn examples_as(command: Command, tell: &dyn Fn(&str) -> String) -> Command {
+/// Rewrites the examples in every command's help.
+pub fn rewrite_examples(command: Command, rewrite: &dyn Fn(&str) -> String) -> Command {
     let examples = command.get_after_help().map(ToString::to_string);
     let command = match examples {
-        Some(text) => command.after_help(tell(&text)),
+        Some(text) => command.after_help(rewrite(&text)),
         None => command,
     };
-    command.mut_subcommands(|subcommand| examples_as(subcommand, tell))
+    command.mut_subcommands(|subcommand| rewrite_examples(subcommand, rewrite))
 }
 
-/// The text with every plugin's name replaced by its file's.
-pub fn by_file(text: &str) -> Cow<'_, str> {
+/// Replaces each plugin's kubectl command with its binary name.
+pub fn with_binary_names(text: &str) -> Cow<'_, str> {
     PLUGINS.iter().fold(Cow::Borrowed(text), |text, names| {
         if text.contains(names.plugin) {
             Cow::Owned(text.replace(names.plugin, names.file))
@@ -131,9 +129,12 @@ mod tests {
     #[test]
     fn called_directly_both_plugins_go_by_their_files() {
         assert_eq!(
-            by_file("`kubectl etcd-replace node n2`, then `kubectl etcd-health`"),
+            with_binary_names("`kubectl etcd-replace node n2`, then `kubectl etcd-health`"),
             "`kubectl-etcd_replace node n2`, then `kubectl-etcd_health`"
         );
-        assert!(matches!(by_file("nothing"), Cow::Borrowed("nothing")));
+        assert!(matches!(
+            with_binary_names("nothing"),
+            Cow::Borrowed("nothing")
+        ));
     }
 }

@@ -5,6 +5,8 @@
 pub mod blockers;
 mod commands;
 pub mod defrag;
+pub mod distributions;
+pub mod evidence;
 pub mod explain;
 pub mod model;
 mod procedures;
@@ -12,6 +14,7 @@ pub mod recovery;
 pub mod releases;
 pub mod rules;
 pub mod saved;
+pub mod script;
 pub mod upgrade;
 pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.

@@ -8,21 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cluster::access::api::etcdctl::PodAsker;
-use cluster::access::{Access, CacheKeys, Earlier, Settings, SilentHosts};
-use cluster::etcd::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
+use base::retry::{PAUSE, Retry};
+use cluster::access::api::etcdctl::PodEtcdctl;
+use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use diagnosis::view::ClusterView;
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use net::TlsMaterial;
+use node::view::LockHolder;
+use node::{NodeRequest, Opened};
 use tokio::sync::mpsc;
-
-use base::retry::{PAUSE, Retry};
 
 use crate::lock::key;
 use crate::{Backend, Options, endpoints};
-use node::view::LockHolder;
-use node::{NodeRequest, Opened};
 
 /// How long the members may be silent while only another cluster responds.
 const SILENCE_SECONDS: u32 = 10;
@@ -44,7 +43,7 @@ struct Discovery {
     report: AccessReport,
     tls: TlsMaterial,
     streams: Option<Arc<dyn StreamFactory>>,
-    etcdctl: Option<PodAsker>,
+    etcdctl: Option<PodEtcdctl>,
     login: Option<cluster::access::Login>,
     seeds: Vec<Endpoint>,
     processes: Vec<ProcessObservation>,
@@ -75,7 +74,7 @@ impl Cluster {
     }
 
     /// The pods' etcdctl, if that is the only way to the members. [`client`](Self::client) then fails.
-    pub fn etcdctl(&self) -> Option<PodAsker> {
+    pub fn etcdctl(&self) -> Option<PodEtcdctl> {
         self.known.borrow().as_ref()?.etcdctl.clone()
     }
 
@@ -170,7 +169,7 @@ impl Cluster {
         if let Some(seeds) = seeds {
             access.seeds = seeds;
             // The cached topology may be that of the other cluster.
-            access.expected = Earlier::default();
+            access.expected = ExpectedCluster::default();
         }
         let dialer = access.dialer()?;
         let mut known = Discovery {
@@ -247,8 +246,18 @@ impl Cluster {
 
     /// A client of the member at `endpoint`, logged in if a user is given.
     pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
+        let mut client = self.connect(endpoint).await?;
+        let login = self.known.borrow().as_ref().and_then(|it| it.login.clone());
+        if let Some(login) = login {
+            client.authenticate(&login.name, &login.password).await?;
+        }
+        Ok(client)
+    }
+
+    /// A client that is not logged in, which needs no quorum.
+    pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, true)?;
-        let (dialer, login) = {
+        let dialer = {
             let known = self.known.borrow();
             let Some(known) = known.as_ref() else {
                 return Err(EtcdError::BadEndpoint {
@@ -256,14 +265,9 @@ impl Cluster {
                     why: "the cluster has not been observed yet".to_owned(),
                 });
             };
-            (known.dialer.clone(), known.login.clone())
+            known.dialer.clone()
         };
-        let timeout = self.settings.command_timeout;
-        let mut client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
-        if let Some(login) = login {
-            client.authenticate(&login.name, &login.password).await?;
-        }
-        Ok(client)
+        EtcdClient::connect(&dialer, &endpoint, self.settings.command_timeout).await
     }
 }
 
@@ -274,7 +278,7 @@ async fn ask_again(
 ) -> Result<Observation, ShownError> {
     let (sender, processes) = mpsc::unbounded_channel();
     for process in known.processes {
-        let _ = sender.send(cluster::access::Arrival::Found(process));
+        let _ = sender.send(cluster::access::SourceResult::Found(process));
     }
     drop(sender);
     let access = Access {
@@ -282,12 +286,12 @@ async fn ask_again(
         seeds: known.seeds,
         tls: known.tls,
         streams: known.streams,
-        etcdctl: known.etcdctl.as_ref().map(PodAsker::afresh),
+        etcdctl: known.etcdctl.as_ref().map(PodEtcdctl::without_cache),
         manifest_folders: Vec::new(),
         login: known.login,
         processes,
         kubernetes: None,
-        expected: Earlier::default(),
+        expected: ExpectedCluster::default(),
         cache_keys: known.cache_keys,
         silent: SilentHosts::default(),
         settings: Arc::new(settings),

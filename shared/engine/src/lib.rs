@@ -7,9 +7,11 @@
 //! Ctrl-C, shows progress and prints the report. [`command`] has the entry points.
 
 mod backend;
+mod changes;
 mod cluster;
 pub mod command;
 mod context;
+mod election;
 pub mod endpoints;
 pub mod exit;
 mod failure;
@@ -29,8 +31,8 @@ mod step_id;
 pub mod target;
 
 pub use backend::{Backend, Network};
+pub use base::stamp::stamp;
 pub use cluster::Cluster;
-pub use containers::docker::recreate::stamp;
 pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
 pub use kind::Kind;

@@ -3,13 +3,12 @@
 //! Finds the member that the user named by its node, name, id or address.
 
 use base::error::ShownError;
-use cluster::etcd::Endpoint;
+use diagnosis::model::ClusterId;
 use diagnosis::model::{
     EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
 };
-
-use diagnosis::model::ClusterId;
 use diagnosis::view::{ClusterView, Target};
+use etcd_api::Endpoint;
 
 use crate::journal::Run;
 use crate::{Cluster, endpoints};
@@ -271,6 +270,9 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
 }
 
 fn unknown(observation: &Observation, name: &str) -> ShownError {
+    if let Some(refusal) = ClusterView::new(observation).list_needs_login() {
+        return refusal.to_error();
+    }
     let mut known: Vec<String> = observation
         .members
         .iter()

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use base::wrap::{Room, one_line};
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use cli::output::Style;
-use diagnosis::model::{Assessment, Evidence, Finding, ListSource, Severity, Verdict};
+use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
 use diagnosis::rules::grouped;
+use diagnosis::script::indented;
 
 use super::table::table;
 use super::{ReportOptions, columns};
@@ -65,7 +66,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         room,
     );
     let explain = format!("  kubectl etcd-health explain {}", top.id);
-    let _ = writeln!(out, "{}", Style::Dim.paint(in_own_words(&explain)));
+    let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
 }
 
@@ -223,16 +224,41 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
     ) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
-    labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
-    for command in &finding.remedy.commands {
-        // Never wrapped, so that it can be copied.
-        let _ = writeln!(out, "   $ {}", Style::Heading.paint(in_own_words(command)));
+    labelled(
+        &mut out,
+        "fix",
+        &with_invoked_names(&finding.remedy.text),
+        room,
+    );
+    if finding.remedy.choices.is_empty() {
+        commands(&mut out, 3, &finding.remedy.commands);
+    }
+    for (heading, choice) in Choice::headed(&finding.remedy.choices) {
+        labelled(
+            &mut out,
+            &heading,
+            &with_invoked_names(&choice.text()),
+            room,
+        );
+        commands(&mut out, 5, &choice.commands);
     }
     if options.is_wide() {
         labelled(&mut out, "related", &finding.echoes.join(", "), room);
         labelled(&mut out, "see also", &finding.reference, room);
     }
     out
+}
+
+/// Commands are never wrapped, so that they can be copied.
+fn commands(out: &mut String, indentation: usize, commands: &[String]) {
+    for command in commands {
+        let _ = writeln!(
+            out,
+            "{:indentation$}$ {}",
+            "",
+            Style::Heading.paint(indented(&with_invoked_names(command), indentation + 2))
+        );
+    }
 }
 
 /// The evidence that fits in `limit` lines. Entries are kept whole, because people search for the exact

@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::{make_private_folder, sync_folder};
-use diagnosis::model::{ClusterId, Distribution};
+use cli::system::{create_private_dir, sync_dir};
+use diagnosis::model::ClusterId;
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
@@ -61,6 +61,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         .hinted("omit `--via api-exec`"));
     }
     let view = ClusterView::new(&observation);
+    check_login(&view, &context)?;
     let source = view
         .own()
         .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
@@ -82,7 +83,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         Some(file) => std::path::absolute(file),
         None => {
             let directory = context.options.snapshot_dir();
-            make_private_folder(&directory)
+            create_private_dir(&directory)
                 .map(|()| directory.join(format!("etcd-{cluster}-{}.db", run.stamp)))
         }
     };
@@ -110,7 +111,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         other => other.into_error(),
     })?;
     // The new name must survive a power failure too.
-    sync_folder(path.parent().unwrap_or(&path)).map_err(|error| {
+    sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
         ShownError::failed(format!(
             "cannot sync the directory of \"{}\"",
             path.display()
@@ -127,34 +128,23 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         bytes: saved.sum.bytes,
         sha256: saved.sum.trailer.computed_sha256,
         is_current: source.health.is_healthy(),
-        also_needed: also_needed(observation.distribution()),
+        also_needed: observation.procedures().backup_also_needs(),
     })
 }
 
-fn also_needed(distribution: Option<Distribution>) -> &'static str {
-    match distribution {
-        Some(Distribution::Kubeadm) => {
-            "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
-        }
-        Some(Distribution::Kubespray) => {
-            "the inventory, /etc/kubernetes/ssl and /etc/ssl/etcd/ssl, which have the CA keys, and any encryption configuration"
-        }
-        Some(Distribution::Rke1) => {
-            "cluster.yml and cluster.rkestate, which has the certificates and the encryption configuration"
-        }
-        Some(Distribution::Rke2) => {
-            "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted"
-        }
-        Some(Distribution::K3s) => {
-            "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted"
-        }
-        Some(Distribution::Talos) => {
-            "the machine configuration, which has the CA keys and the encryption secret"
-        }
-        Some(Distribution::K0s) => "the certificates and manifests, which `k0s backup` saves",
-        Some(Distribution::OpenShift) => "the static pod resources, which cluster-backup.sh saves",
-        _ => {
-            "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
-        }
+fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
+    if let Some(refusal) = view.login_refusal() {
+        return Err(ShownError::failed(refusal.sentence).hinted(refusal.remedy));
     }
+    if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_log_in()) {
+        return Ok(());
+    }
+    let error =
+        ShownError::failed("a snapshot needs a login, and etcd accepts none without a quorum");
+    Err(error.hinted(format!(
+        "If etcd runs with --client-cert-auth, pass a certificate whose common name is root with \
+         `--cert` and `--key`, and omit `--user`. Otherwise use `recover`, which reads the members' \
+         files. This prints its command:\n  {}",
+        context.options.health_command()
+    )))
 }

@@ -2,30 +2,25 @@
 
 use std::time::Duration;
 
-use containers::docker::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;
 use node::CONTAINER_LABEL;
 
-/// How often it is looked again whether anything came meanwhile: a call that was cut off may still
-/// be carried out by the engine.
+/// Removal is repeated, because the engine may still complete an interrupted create call.
 const PASSES: u32 = 20;
-const PAUSE: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How much was removed.
+/// The numbers of removed resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Removed {
-    /// Containers.
     pub containers: usize,
-    /// Networks.
     pub networks: usize,
-    /// Volumes.
     pub volumes: usize,
 }
 
 impl Removed {
-    /// All together.
     pub fn count(self) -> usize {
         self.containers + self.networks + self.volumes
     }
@@ -33,10 +28,7 @@ impl Removed {
 
 impl std::fmt::Display for Removed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let many = |count: usize, what: &str| {
-            let s = if count == 1 { "" } else { "s" };
-            format!("{count} {what}{s}")
-        };
+        let many = |count: usize, noun| base::human::counted(count as u64, noun);
         write!(
             f,
             "{}, {}, {}",
@@ -47,11 +39,8 @@ impl std::fmt::Display for Removed {
     }
 }
 
-/// Keeps the members of a rehearsal from coming back when the engine starts again.
-///
-/// # Errors
-/// The engine does not do it.
-pub async fn stay_down(engine: &Engine, id: &str) -> Result<(), EngineError> {
+/// Disables the members' restart policies, so that an engine restart does not start them.
+pub async fn disable_restarts(engine: &Engine, id: &str) -> Result<(), EngineError> {
     let all = ListFilter {
         all: true,
         filters: vec![("label".to_owned(), names::label(id))],
@@ -63,16 +52,13 @@ pub async fn stay_down(engine: &Engine, id: &str) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Removes everything of one rehearsal from the engine, and nothing else.
-///
-/// # Errors
-/// Something could not be removed.
+/// Removes the containers, networks and volumes of one rehearsal.
 pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     let mut last = None;
     let mut empty = 0;
     for _ in 0..PASSES {
-        match pass(engine, id).await {
+        match remove_once(engine, id).await {
             Ok(Removed {
                 containers: 0,
                 networks: 0,
@@ -84,7 +70,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
                 removed.networks += more.networks;
                 removed.volumes += more.volumes;
             }
-            // Such as a volume that a container just begins to use.
+            // For example, a new container has just mounted a volume.
             Err(error) => {
                 empty = 0;
                 last = Some(error);
@@ -93,15 +79,15 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
         if empty == 2 {
             return Ok(removed);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(last.unwrap_or_else(|| EngineError::BadAnswer {
+    Err(last.unwrap_or_else(|| EngineError::InvalidResponse {
         what: names::label(id),
         why: "some resources remain after repeated attempts".to_owned(),
     }))
 }
 
-async fn pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
+async fn remove_once(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     for container in containers(engine, id).await? {
         match engine.remove_container(&container, true, true).await {
@@ -111,33 +97,39 @@ async fn pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     }
     let label = names::label(id);
     let name = |value: &Value| value["Name"].as_str().map(str::to_owned);
-    for network in engine.networks_with(&label).await?.iter().filter_map(name) {
+    for network in engine
+        .networks_with_label(&label)
+        .await?
+        .iter()
+        .filter_map(name)
+    {
         engine.remove_network(&network).await?;
         removed.networks += 1;
     }
-    for volume in engine.volumes_with(&label).await?.iter().filter_map(name) {
+    for volume in engine
+        .volumes_with_label(&label)
+        .await?
+        .iter()
+        .filter_map(name)
+    {
         engine.remove_volume(&volume).await?;
         removed.volumes += 1;
     }
     Ok(removed)
 }
 
-/// Ids of the members' containers, of those that the replacement set aside, and of its helpers.
+/// Returns the IDs of the members' containers, including those set aside, and of the helpers.
 async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
-    let all = ListFilter {
-        all: true,
-        filters: Vec::new(),
-    };
-    let listed = engine.list_containers(&all).await?;
-    let ours = listed.iter().filter(|entry| is_of(entry, id));
+    let listed = engine.all_containers().await?;
+    let ours = listed.iter().filter(|entry| belongs_to(entry, id));
     Ok(ours
         .filter_map(|entry| entry["Id"].as_str().map(str::to_owned))
         .collect())
 }
 
-/// Whether an entry of `GET /containers/json` is one of the rehearsal: by its label, or a helper by
-/// the id of its replacement's run, in which the member's name is.
-pub fn is_of(entry: &Value, id: &str) -> bool {
+/// Returns whether a listed container belongs to the rehearsal. A helper lacks the rehearsal's
+/// label, but its run id contains the member's name.
+pub fn belongs_to(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)
         || labels[CONTAINER_LABEL]
@@ -145,8 +137,8 @@ pub fn is_of(entry: &Value, id: &str) -> bool {
             .is_some_and(|run| run.contains(&format!("-{}", names::prefix(id))))
 }
 
-/// What a person types to do the same.
-pub fn remove_by_hand(engine: &Engine, id: &str) -> Vec<String> {
+/// Returns the docker commands that remove a rehearsal manually.
+pub fn removal_commands(engine: &Engine, id: &str) -> Vec<String> {
     let docker = format!("docker -H {}", engine.host());
     let filter = format!("--filter label={}", names::label(id));
     vec![
@@ -185,7 +177,7 @@ mod tests {
             ),
             (json!({ "Labels": null }), false),
         ] {
-            assert_eq!(is_of(&entry, "1125t100000p7"), want, "{entry}");
+            assert_eq!(belongs_to(&entry, "1125t100000p7"), want, "{entry}");
         }
     }
 }

@@ -3,42 +3,38 @@
 use std::time::Duration;
 
 use cli::output::Printer;
-use containers::docker::{Engine, EngineError};
 use diagnosis::model::Version;
+use docker_client::{Engine, EngineError};
 
 use super::cluster_spec::ClusterSpec;
 use super::error::RehearsalError;
-use super::once::once;
+use super::one_shot::run_once;
 use super::request;
 
-/// etcd's own image, where neither a cluster nor the user names one
-/// (etcd-io/etcd, release notes of each release: "quay.io/coreos/etcd").
+/// The official image, used if neither the user nor a real cluster names one.
 pub const DEFAULT_IMAGE: &str = "quay.io/coreos/etcd:v3.5.30";
 
-/// `etcd --version` takes milliseconds, a container's start on a busy laptop does not.
+/// Allows for a slow container start on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What the user said of the image.
+/// The user's image options.
 #[derive(Clone, Debug, Default)]
 pub struct ImageChoice {
-    /// This one and no other.
+    /// Overrides the real cluster's image.
     pub image: Option<String>,
-    /// It may be pulled.
+    /// Whether a missing image may be pulled.
     pub pull: bool,
 }
 
-/// Finds the image on the engine (or pulls it, where that is allowed) and asks its etcd's version.
-///
-/// # Errors
-/// It is not there, or it holds no etcd.
+/// Selects the image, pulls it if that is needed and allowed, and returns it with its etcd version.
 pub async fn choose_image(
     engine: &Engine,
     choice: &ImageChoice,
-    like: &ClusterSpec,
+    spec: &ClusterSpec,
     id: &str,
     printer: Printer,
 ) -> Result<(String, Version), RehearsalError> {
-    let image = wanted(choice, like);
+    let image = image_name(choice, spec);
     match engine.inspect_image(&image).await {
         Ok(_) => {}
         Err(EngineError::NotFound { .. }) if choice.pull => {
@@ -57,11 +53,11 @@ pub async fn choose_image(
         }
         Err(error) => return Err(error.into()),
     }
-    let asked = request::once(id, &image, &["etcd", "--version"], &[]);
-    let said = once(engine, &asked, DEADLINE, async |_| Ok(())).await;
-    let text = match said {
-        Ok(said) => said.text,
-        // A missing program is a start that the engine refuses.
+    let asked = request::one_shot(id, &image, &["etcd", "--version"], &[]);
+    let output = run_once(engine, &asked, DEADLINE, async |_| Ok(())).await;
+    let text = match output {
+        Ok(output) => output.text,
+        // The engine fails to start the container if the image has no etcd binary.
         Err(RehearsalError::Engine(
             EngineError::Api { message, .. } | EngineError::NotFound { message },
         )) => message,
@@ -75,20 +71,20 @@ pub async fn choose_image(
         Some(version) => Ok((image, version)),
         None => Err(RehearsalError::NoEtcd {
             image,
-            said: text.lines().last().unwrap_or("nothing").to_owned(),
+            output: text.lines().last().unwrap_or("nothing").to_owned(),
         }),
     }
 }
 
-fn wanted(choice: &ImageChoice, like: &ClusterSpec) -> String {
+fn image_name(choice: &ImageChoice, spec: &ClusterSpec) -> String {
     let by_version = || {
-        let version = like.version?;
+        let version = spec.version?;
         Some(format!("quay.io/coreos/etcd:v{version}"))
     };
     choice
         .image
         .clone()
-        .or_else(|| like.image.clone())
+        .or_else(|| spec.image.clone())
         .or_else(by_version)
         .unwrap_or_else(|| DEFAULT_IMAGE.to_owned())
 }
@@ -104,12 +100,15 @@ mod tests {
             pull: false,
         };
         let none = ImageChoice::default();
-        let mut like = ClusterSpec::default();
-        assert_eq!(wanted(&none, &like), DEFAULT_IMAGE);
-        like.version = Some(Version::new(3, 5, 16));
-        assert_eq!(wanted(&none, &like), "quay.io/coreos/etcd:v3.5.16");
-        like.image = Some("rancher/mirrored-coreos-etcd:v3.4.15".to_owned());
-        assert_eq!(wanted(&none, &like), "rancher/mirrored-coreos-etcd:v3.4.15");
-        assert_eq!(wanted(&given, &like), "mine:1");
+        let mut spec = ClusterSpec::default();
+        assert_eq!(image_name(&none, &spec), DEFAULT_IMAGE);
+        spec.version = Some(Version::new(3, 5, 16));
+        assert_eq!(image_name(&none, &spec), "quay.io/coreos/etcd:v3.5.16");
+        spec.image = Some("rancher/mirrored-coreos-etcd:v3.4.15".to_owned());
+        assert_eq!(
+            image_name(&none, &spec),
+            "rancher/mirrored-coreos-etcd:v3.4.15"
+        );
+        assert_eq!(image_name(&given, &spec), "mine:1");
     }
 }

@@ -3,16 +3,16 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// kubectl (1.26 and newer) asks a program of this name with the plugin's file name behind it
-/// (kubectl, pkg/cmd/plugin/plugin_completion.go).
+/// kubectl 1.26 and later complete a plugin by running a program with this prefix (kubectl,
+/// pkg/cmd/plugin/plugin_completion.go).
 const HELPER_PREFIX: &str = "kubectl_complete-";
 
-/// What cobra's own completion scripts put first.
+/// The first argument that cobra's completion scripts pass.
 const HIDDEN_COMMAND: &str = "__complete";
 
-/// The words to complete, the one under the cursor last, where the program was called for
-/// completion; `None` where it was called for its work.
-pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
+/// Returns the words up to and including the one at the cursor, or `None` if `argv` is not a
+/// completion request.
+pub fn requested_words(argv: &[OsString]) -> Option<Vec<OsString>> {
     let (program, rest) = argv.split_first()?;
     let name = Path::new(program).file_name().unwrap_or_default();
     if name.to_string_lossy().starts_with(HELPER_PREFIX) {
@@ -24,9 +24,8 @@ pub fn asked(argv: &[OsString]) -> Option<Vec<OsString>> {
     }
 }
 
-/// The value of a flag among the words before the cursor, as `--flag value` or `--flag=value`;
-/// the last one counts.
-pub fn value_of(words: &[OsString], flag: &str) -> Option<String> {
+/// Returns the last value given as `--flag value` or `--flag=value` before the cursor.
+pub fn flag_value(words: &[OsString], flag: &str) -> Option<String> {
     let (_, before) = words.split_last()?;
     let mut found = None;
     let mut words = before.iter().map(|word| word.to_string_lossy());
@@ -53,22 +52,25 @@ mod tests {
 
     #[test]
     fn both_ways_of_asking_are_seen_and_work_is_not_taken_for_one() {
-        let helper = asked(&words("/x/kubectl_complete-etcd_health explain db"));
+        let helper = requested_words(&words("/x/kubectl_complete-etcd_health explain db"));
         assert_eq!(helper, Some(words("explain db")));
-        let hidden = asked(&words("kubectl-etcd_health __complete explain db"));
+        let hidden = requested_words(&words("kubectl-etcd_health __complete explain db"));
         assert_eq!(hidden, Some(words("explain db")));
         assert_eq!(
-            asked(&words("kubectl-etcd_health explain __complete")),
+            requested_words(&words("kubectl-etcd_health explain __complete")),
             None
         );
-        assert_eq!(asked(&[]), None);
+        assert_eq!(requested_words(&[]), None);
     }
 
     #[test]
     fn a_flag_is_found_in_both_spellings_and_only_before_the_cursor() {
         let both = words("--kubeconfig a --kubeconfig=b --context ");
-        assert_eq!(value_of(&both, "--kubeconfig").as_deref(), Some("b"));
-        assert_eq!(value_of(&words("--kubeconfig=a"), "--kubeconfig"), None);
-        assert_eq!(value_of(&words("--kubeconfiga=a x"), "--kubeconfig"), None);
+        assert_eq!(flag_value(&both, "--kubeconfig").as_deref(), Some("b"));
+        assert_eq!(flag_value(&words("--kubeconfig=a"), "--kubeconfig"), None);
+        assert_eq!(
+            flag_value(&words("--kubeconfiga=a x"), "--kubeconfig"),
+            None
+        );
     }
 }

@@ -9,6 +9,8 @@ use diagnosis::model::{
     ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
     Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
 };
+use etcd_api::Endpoint;
+use etcd_api::config::endpoints_of;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use net::TlsMaterial;
@@ -18,67 +20,70 @@ use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
+use super::login::SharedLogin;
 use super::owners::peer_endpoints;
-use super::second_look::{self, Doubt};
-use super::{Asked, Asker, Reached, SampleCache, named, neighbours, peer_traffic, reference_list};
-use crate::access::{Access, Arrival, endpoints_of};
-use crate::etcd::Endpoint;
+use super::recheck::{self, RecheckReason};
+use super::{
+    EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
+    reference_list,
+};
+use crate::access::{Access, SourceResult};
 
 /// After the first member has answered, how long the others may take at most before the revision
 /// for HashKV is fixed. A member that answers later is asked for the same revision.
-const SETTLE: Duration = Duration::from_millis(80);
+const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 
-/// What to observe.
 #[derive(Clone, Debug, Default)]
 pub struct ObserveOptions {
-    /// Leave out HashKV (it reads the whole database; `--watch` does without).
+    /// Whether to skip HashKV, which reads the whole database. `--watch` skips it.
     pub without_hash: bool,
     /// Take two samples of the metrics this far apart.
     pub sample: Option<Duration>,
-    /// Where the last run's metrics are.
+    /// The cache of the previous run's metrics.
     pub samples: Option<SampleCache>,
-    /// Ask only the members that are known already, and whom they name: not those that processes tell.
+    /// Whether to probe only the known members and those they list, ignoring the processes' flags.
     pub only_known: bool,
 }
 
-enum Done {
-    Asked(Box<Asked>),
+enum TaskResult {
+    EndpointProbes(Box<EndpointProbes>),
     Peer(PeerTls),
     Hash(Endpoint, Probe<HashKv>),
 }
 
-/// Asks every member at once and puts the answers together. Nothing waits for a dead member:
-/// each call has its own deadline, and what is found on the way is asked as soon as it is known.
+/// Probes all members concurrently and combines the results. Each call has its own timeout, and each
+/// new endpoint is probed as soon as it is found, so a failed member delays no other.
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
-    let asker = Asker {
+    let prober = Prober {
         dialer: access.dialer()?,
         etcdctl: access.etcdctl.clone(),
-        // A forward ends at the pod's loopback, where the peer port does not listen.
+        // A port-forward ends at the pod's loopback address, where the peer port does not listen.
         reaches_peers: !matches!(
             access.report.via,
             Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
         ),
-        verifier: true_verifier(&access.tls)?,
-        trusts_anyone: access.tls.insecure,
+        verifier: strict_verifier(&access.tls)?,
+        skips_verification: access.tls.insecure,
         call_timeout: settings.command_timeout,
-        login: access.login.clone(),
+        login: access.login.clone().map(SharedLogin::new),
         sample: options.sample,
     };
-    let (tell, heard) = mpsc::unbounded_channel();
-    let mut gathering = Gathering {
-        asker,
+    let (notify, response_receiver) = mpsc::unbounded_channel();
+    let mut collector = Collector {
+        prober,
         hash: !options.without_hash,
         tasks: JoinSet::new(),
         started: HashSet::new(),
-        asking: 0,
+        pending: 0,
         reached: Vec::new(),
-        news: tell,
-        heard,
-        asked: Vec::new(),
+        response_sender: notify,
+        response_receiver,
+        probes: Vec::new(),
         hashes: Vec::new(),
         hash_revisions: None,
-        by_processes: matches!(access.report.via, Via::Docker | Via::Ssh) && !options.only_known,
+        follows_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
+            && !options.only_known,
         peers: Vec::new(),
         processes: Vec::new(),
         kubernetes: None,
@@ -88,64 +93,67 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let expected = access.expected.clone();
     let mut report = access.report.clone();
     let seeds = access.seeds.clone();
-    // Who names endpoints says which cluster is meant.
-    let meant = match report.via {
+    // The endpoints that the user named select the target cluster.
+    let target = match report.via {
         Via::Endpoints => seeds.clone(),
         _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
-    gathering.run(seeds, access).await;
+    collector.run(seeds, access).await;
     settings.nodes.check_connections()?;
 
-    let (processes, asked) = (&mut gathering.processes, &mut gathering.asked);
+    let (processes, probes) = (&mut collector.processes, &mut collector.probes);
     if !settings.with_neighbours {
-        let apart = neighbours::set_apart(&meant, &expected.members, processes, asked);
-        gathering.notes.extend(apart);
+        let apart =
+            neighbours::exclude_other_clusters(&target, &expected.members, processes, probes);
+        collector.notes.extend(apart);
     }
     let mut list =
-        reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
-    if let Some(doubt) = second_look::due(&list, &gathering.asked) {
-        gathering.look_again(doubt).await;
-        list = reference_list::choose(&gathering.asked, &gathering.processes, &expected.members);
+        reference_list::choose(&collector.probes, &collector.processes, &expected.members);
+    if let Some(reason) = recheck::reason_for(&list, &collector.probes) {
+        collector.recheck(reason).await;
+        list = reference_list::choose(&collector.probes, &collector.processes, &expected.members);
     }
-    gathering.notes.extend(reference_list::estrangement(
-        &list,
-        &gathering.asked,
-        &expected,
-    ));
-    let hash_revisions = gathering.hash_revisions.take().unwrap_or_default();
+    collector
+        .notes
+        .extend(reference_list::replaced_cluster_note(
+            &list,
+            &collector.probes,
+            &expected,
+        ));
+    let hash_revisions = collector.hash_revisions.take().unwrap_or_default();
     let hash_revision = list.cluster_id.and_then(|id| hash_revisions.get(&id));
     let hash_revision = hash_revision.copied();
-    let hashes = std::mem::take(&mut gathering.hashes);
-    let silent: Vec<Endpoint> = gathering
-        .asked
+    let hashes = std::mem::take(&mut collector.hashes);
+    let silent: Vec<Endpoint> = collector
+        .probes
         .iter()
-        .filter(|asked| asked.header().is_none())
-        .map(|asked| asked.endpoint.clone())
+        .filter(|probes| probes.header().is_none())
+        .map(|probes| probes.endpoint.clone())
         .filter(|endpoint| expected.named.endpoints.contains(endpoint))
         .collect();
     let mut members = assign(
         &list,
-        gathering.asked,
-        gathering.processes,
-        &gathering.peers,
-        gathering.kubernetes.as_ref(),
+        collector.probes,
+        collector.processes,
+        &collector.peers,
+        collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
     let notes = named::silent_listed_urls(&silent, &members);
-    gathering.notes.extend(notes);
+    collector.notes.extend(notes);
     // Without an answer there is no list to compare a node with, and the notes report its failure.
     if members.iter().any(MemberObservation::answered) {
         members.extend(named::unmatched_nodes(
             &expected.named.nodes,
             &members,
-            &gathering.without_process,
+            &collector.without_process,
             report.distribution,
         ));
     }
-    let from_api = || gathering.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+    let from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
     let listeners = HttpListeners {
-        asker: &gathering.asker,
+        prober: &collector.prober,
         nodes: &settings.nodes,
         via: report.via,
         distribution: report.distribution.or_else(from_api),
@@ -166,10 +174,10 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             value.before = cache.exchange(id, &value.now);
         }
     }
-    report.notes = gathering.notes;
-    let failures = gathering.without_process.into_iter();
+    report.notes = collector.notes;
+    let failures = collector.without_process.into_iter();
     report.without_process = failures.map(|(_, note)| note).collect();
-    Ok(Observation {
+    let mut observation = Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
         access: report,
@@ -177,13 +185,17 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         list_source: list.source,
         members,
         hash_revision,
-        kubernetes: gathering.kubernetes,
+        kubernetes: collector.kubernetes,
         manifest_folders,
-    })
+    };
+    if !options.without_hash {
+        super::history_hashes::add(&mut observation, &collector.prober, &collector.reached).await;
+    }
+    Ok(observation)
 }
 
-/// The verifier that tells whether a certificate is good, also where `insecure` accepts any.
-fn true_verifier(
+/// Creates a verifier that checks certificates even if `insecure` is set.
+fn strict_verifier(
     tls: &TlsMaterial,
 ) -> Result<Arc<dyn rustls::client::danger::ServerCertVerifier>, ShownError> {
     let strict = TlsMaterial {
@@ -195,45 +207,45 @@ fn true_verifier(
     Ok(net::server_verifier(&strict)?)
 }
 
-struct Gathering {
-    asker: Asker,
+struct Collector {
+    prober: Prober,
     hash: bool,
-    tasks: JoinSet<Done>,
-    /// Client and peer endpoints that were begun.
+    tasks: JoinSet<TaskResult>,
+    /// The client and peer endpoints whose probes have started.
     started: HashSet<String>,
-    /// Members of which it is not known yet whether they answer.
-    asking: usize,
-    /// Those of which it is known.
-    reached: Vec<Arc<Reached>>,
-    news: mpsc::UnboundedSender<Reached>,
-    heard: mpsc::UnboundedReceiver<Reached>,
-    asked: Vec<Asked>,
+    /// The number of endpoints whose gRPC calls have not finished.
+    pending: usize,
+    /// The endpoints whose gRPC calls have succeeded or failed.
+    reached: Vec<Arc<FirstResponse>>,
+    response_sender: mpsc::UnboundedSender<FirstResponse>,
+    response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
+    probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
-    /// Whether the processes told the endpoints, so that one that comes late tells more.
-    by_processes: bool,
+    /// Whether the endpoints come from processes, so that a late process can add more.
+    follows_processes: bool,
     peers: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
-    /// The places that showed no process, each with its note.
+    /// The engines and nodes that showed no process, each with the reason.
     without_process: Vec<(String, String)>,
 }
 
-impl Gathering {
+impl Collector {
     async fn run(&mut self, seeds: Vec<Endpoint>, mut access: Access) {
         for seed in seeds {
-            self.ask(seed);
+            self.probe(seed);
         }
-        self.ask_members(&access.expected.members);
+        self.probe_members(&access.expected.members);
         let mut kubernetes = access.kubernetes.take();
         let mut processes_open = true;
         let mut settle: Option<Instant> = None;
         loop {
-            while let Ok(reached) = self.heard.try_recv() {
-                if self.reach(reached) && settle.is_none() {
-                    settle = Some(Instant::now() + SETTLE);
+            while let Ok(reached) = self.response_receiver.try_recv() {
+                if self.record_response(reached) && settle.is_none() {
+                    settle = Some(Instant::now() + HASH_REVISION_WAIT);
                 }
             }
             let hashing = self.hash && self.hash_revisions.is_none() && settle.is_some();
@@ -241,9 +253,9 @@ impl Gathering {
                 break;
             }
             if self.tasks.is_empty() && processes_open && !hashing {
-                access.silent.tell(self.silent_hosts());
+                access.silent.notify(self.silent_hosts());
             }
-            if hashing && self.asking == 0 {
+            if hashing && self.pending == 0 {
                 self.fix_hash_revisions();
                 continue;
             }
@@ -261,27 +273,27 @@ impl Gathering {
             };
             tokio::select! {
                 Some(done) = self.tasks.join_next() => {
-                    // None is ever aborted, and a panic ends the program (`error::report_panics`).
+                    // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
                     if let Ok(done) = done {
-                        self.take(done);
+                        self.record_result(done);
                     }
                 }
-                Some(reached) = self.heard.recv() => {
-                    if self.reach(reached) && settle.is_none() {
-                        settle = Some(Instant::now() + SETTLE);
+                Some(reached) = self.response_receiver.recv() => {
+                    if self.record_response(reached) && settle.is_none() {
+                        settle = Some(Instant::now() + HASH_REVISION_WAIT);
                     }
                 }
                 arrival = access.processes.recv(), if processes_open => match arrival {
-                    Some(arrival) => self.process(arrival),
+                    Some(arrival) => self.record_process(arrival),
                     None => processes_open = false,
                 },
                 arrival = kube => {
                     match arrival {
-                        Some(Arrival::Found(found)) => {
+                        Some(SourceResult::Found(found)) => {
                             self.notes.extend(found.notes.iter().cloned());
                             self.kubernetes = Some(found);
                         }
-                        Some(Arrival::Missing { place, error }) => {
+                        Some(SourceResult::Missing { place, error }) => {
                             self.kubernetes = Some(KubernetesObservation {
                                 server: place,
                                 reachable: Some(Err(error.message().to_owned())),
@@ -297,51 +309,53 @@ impl Gathering {
         }
     }
 
-    fn ask(&mut self, endpoint: Endpoint) {
+    fn probe(&mut self, endpoint: Endpoint) {
         if self.started.insert(endpoint.authority()) {
-            let asker = self.asker.clone();
-            self.asking += 1;
-            let news = self.news.clone();
+            let prober = self.prober.clone();
+            self.pending += 1;
+            let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
-                // Nobody to tell: all is over.
-                let tell = |reached| drop(news.send(reached));
-                Done::Asked(Box::new(asker.ask_telling(endpoint, tell).await))
+                // The receiver is only dropped after the observation has ended.
+                let notify = |reached| drop(response_sender.send(reached));
+                TaskResult::EndpointProbes(Box::new(
+                    prober.probe_and_notify(endpoint, notify).await,
+                ))
             });
         }
     }
 
-    /// Asks the members of a list, but those of which an endpoint is being asked already.
-    fn ask_members(&mut self, list: &[ListedMember]) {
+    /// Probes the listed members, except those that are already being probed.
+    fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(own_endpoints(list)) {
-            self.ask_member(member, endpoints);
+            self.probe_member(member, endpoints);
         }
     }
 
-    fn ask_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
+    fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
         let begun = endpoints
             .iter()
             .any(|e| self.started.contains(&e.authority()));
         if let (false, Some(first)) = (begun, endpoints.into_iter().next()) {
-            self.ask(first);
+            self.probe(first);
         }
         for peer in peer_endpoints(member) {
-            if !self.asker.reaches_peers {
+            if !self.prober.reaches_peers {
                 break;
             }
             if peer.tls && self.started.insert(format!("peer {}", peer.authority())) {
-                let asker = self.asker.clone();
+                let prober = self.prober.clone();
                 self.tasks.spawn(async move {
-                    let probe = asker.tls(&peer).await;
-                    Done::Peer((peer, probe))
+                    let probe = prober.tls(&peer).await;
+                    TaskResult::Peer((peer, probe))
                 });
             }
         }
     }
 
-    /// Takes note that a member answers, or does not; tells whether it does.
-    fn reach(&mut self, reached: Reached) -> bool {
-        self.asking = self.asking.saturating_sub(1);
-        self.ask_members(&reached.list);
+    /// Records an endpoint's gRPC result, and returns whether it responded.
+    fn record_response(&mut self, reached: FirstResponse) -> bool {
+        self.pending = self.pending.saturating_sub(1);
+        self.probe_members(&reached.list);
         let answers = reached.header.is_some();
         let reached = Arc::new(reached);
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, reached.header) {
@@ -353,21 +367,22 @@ impl Gathering {
         answers
     }
 
-    fn take(&mut self, done: Done) {
+    fn record_result(&mut self, done: TaskResult) {
         match done {
-            Done::Asked(asked) => self.asked.push(*asked),
-            Done::Peer(peer) => self.peers.push(peer),
-            Done::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
+            TaskResult::EndpointProbes(probes) => self.probes.push(*probes),
+            TaskResult::Peer(peer) => self.peers.push(peer),
+            TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
         }
     }
 
-    /// Hosts whose member gives no sign, where another's answer shows that there is a way from here.
+    /// Returns the unresponsive hosts, but only if another member's response shows that the network
+    /// works.
     fn silent_hosts(&self) -> BTreeSet<String> {
-        if self.asked.iter().all(|asked| asked.header().is_none()) {
+        if self.probes.iter().all(|probes| probes.header().is_none()) {
             return BTreeSet::new();
         }
-        let is_silent = |asked: &&Asked| {
-            asked.status.error().is_some_and(|error| {
+        let is_silent = |probes: &&EndpointProbes| {
+            probes.status.error().is_some_and(|error| {
                 matches!(
                     error.kind,
                     ProbeErrorKind::DialTimeout
@@ -376,40 +391,40 @@ impl Gathering {
                 )
             })
         };
-        let silent = self.asked.iter().filter(is_silent);
-        silent.map(|asked| asked.endpoint.host.clone()).collect()
+        let silent = self.probes.iter().filter(is_silent);
+        silent.map(|probes| probes.endpoint.host.clone()).collect()
     }
 
-    /// Asks once more, and puts the new answers in the place of the old ones.
-    async fn look_again(&mut self, doubt: Doubt) {
-        let look = second_look::take(&self.asker, &self.asked, doubt).await;
-        self.notes.extend(look.note);
-        for answer in look.answers {
+    /// Probes the members again and replaces their results.
+    async fn recheck(&mut self, reason: RecheckReason) {
+        let result = recheck::run(&self.prober, &self.probes, reason).await;
+        self.notes.extend(result.note);
+        for answer in result.answers {
             let old = self
-                .asked
+                .probes
                 .iter_mut()
                 .find(|a| a.endpoint == answer.endpoint);
             if let Some(old) = old {
-                // Those have their two samples.
+                // Keep the first metrics, which have both samples.
                 let metrics = std::mem::take(&mut old.metrics);
-                *old = Asked { metrics, ..answer };
+                *old = EndpointProbes { metrics, ..answer };
             }
         }
     }
 
-    fn process(&mut self, arrival: Arrival<ProcessObservation>) {
+    fn record_process(&mut self, arrival: SourceResult<ProcessObservation>) {
         match arrival {
-            Arrival::Found(process) => {
-                // The first engine to answer may be that of a member which has made a cluster of its
-                // own, and knows nobody else.
-                if self.by_processes {
+            SourceResult::Found(process) => {
+                // The first engine to respond may have a member that formed its own cluster and lists
+                // no others.
+                if self.follows_processes {
                     for endpoint in endpoints_of(&process.config) {
-                        self.ask(endpoint);
+                        self.probe(endpoint);
                     }
                 }
                 self.processes.push(process);
             }
-            Arrival::Missing { place, error } => {
+            SourceResult::Missing { place, error } => {
                 let message = error.message();
                 let note = if message.contains(&place) {
                     message.to_owned()
@@ -422,7 +437,8 @@ impl Gathering {
         }
     }
 
-    /// Fixes a revision that every member of a cluster so far has reached, and asks all for its hash.
+    /// Chooses a revision that all responding members of a cluster have reached, and requests their
+    /// hashes.
     fn fix_hash_revisions(&mut self) {
         let headers = |is_alone: bool| {
             let members = self
@@ -443,18 +459,17 @@ impl Gathering {
         self.hash_revisions = Some(revisions);
     }
 
-    fn spawn_hash(&mut self, reached: &Arc<Reached>, revision: i64) {
-        let asker = self.asker.clone();
+    fn spawn_hash(&mut self, reached: &Arc<FirstResponse>, revision: i64) {
+        let prober = self.prober.clone();
         let reached = Arc::clone(reached);
         self.tasks.spawn(async move {
-            let hash = asker.hash(&reached, revision).await;
-            Done::Hash(reached.endpoint.clone(), hash)
+            let hash = prober.hash(&reached, revision).await;
+            TaskResult::Hash(reached.endpoint.clone(), hash)
         });
     }
 }
 
-/// The lowest revision of each cluster: a stranger's says nothing of the others, and may long be
-/// compacted away there.
+/// Returns the lowest revision of each cluster. One cluster's revision may be compacted in another.
 fn common_revisions(headers: impl Iterator<Item = ResponseHeader>) -> BTreeMap<ClusterId, i64> {
     let mut revisions = BTreeMap::new();
     for header in headers.filter(|header| header.revision > 0) {
@@ -471,7 +486,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_young_stranger_does_not_set_the_revision_that_the_others_are_compared_at() {
+    fn each_cluster_has_its_own_hash_revision() {
         let header = |cluster, revision| ResponseHeader {
             cluster_id: ClusterId(cluster),
             revision,

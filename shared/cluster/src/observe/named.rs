@@ -6,13 +6,13 @@
 //! may then be the only evidence that the cluster had other members.
 
 use diagnosis::model::{Distribution, MemberObservation, Probe};
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-use super::owners::{is_unspecific, peer_endpoints};
+use super::owners::peer_endpoints;
 use crate::access::NamedNode;
-use crate::etcd::Endpoint;
 
-/// An entry for each named node that shows no etcd process and matches no listed member.
-/// `failures` holds the places that showed no process, each with the reason.
+/// Returns an entry for each named node that shows no etcd process and matches no listed member.
+/// `failures` holds the nodes that showed no process, each with the reason.
 pub(super) fn unmatched_nodes(
     named: &[NamedNode],
     members: &[MemberObservation],
@@ -63,13 +63,16 @@ fn runs_on(
         own.push(node.name.clone());
         own.extend(node.addresses.iter().cloned());
     }
-    let mut names = node.names.iter().filter(|name| !is_unspecific(name));
+    let mut names = node
+        .names
+        .iter()
+        .filter(|name| !is_loopback_or_wildcard(name));
     names.any(|name| {
         own.contains(name) || distribution.is_some_and(|it| it.is_same_node(&listed.name, name))
     })
 }
 
-/// A note for each named endpoint that does not answer, and is not shown because its member was
+/// Returns a note for each named endpoint that does not answer, and is not shown because its member was
 /// reached at another of its client URLs.
 pub(super) fn silent_listed_urls(
     silent: &[Endpoint],

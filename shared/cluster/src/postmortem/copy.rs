@@ -6,69 +6,60 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::{Buf as _, Bytes};
 use cli::system::{free_bytes, private_file};
-use containers::docker::{Engine, EngineError};
+use docker_client::{Engine, EngineError};
 use futures_util::StreamExt as _;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
-/// Room that stays free where the copy is kept.
+/// The space that must remain free in the temporary directory.
 const SPARE_BYTES: u64 = 64 * 1024 * 1024;
-/// Parts of the stream that wait to be written.
-const WAITING_PARTS: usize = 16;
+/// How many chunks of the stream may wait to be written.
+const QUEUED_CHUNKS: usize = 16;
 
 /// Why a database was not copied.
 #[derive(Debug, Error)]
 pub(super) enum CopyError {
-    /// The engine.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// It is larger than was allowed.
     #[error("its size is {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
-    TooLarge {
-        /// Its size.
-        bytes: u64,
-    },
-    /// There is no room for the copy.
+    TooLarge { bytes: u64 },
     #[error("the temporary directory does not have enough space for a copy of {} MiB", bytes.div_ceil(1 << 20))]
-    NoRoom {
-        /// Its size.
-        bytes: u64,
-    },
-    /// The copy could not be written, or the stream broke off.
+    NoSpace { bytes: u64 },
+    /// The copy could not be written, or the stream ended early.
     #[error("the copy failed: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Copies the file `path` out of a container into a private file without a name: it is gone as soon
-/// as nobody has it open, however this program ends.
+/// Copies a file from a container to a private, unlinked file, which disappears however this program
+/// exits.
 pub(super) async fn copy_file(
     engine: &Engine,
     container: &str,
     path: &str,
     limit_bytes: u64,
 ) -> Result<File, CopyError> {
-    let bytes = engine.archive_stat(container, path).await?.size_bytes;
+    let bytes = engine.file_size(container, path).await?;
     if bytes > limit_bytes {
         return Err(CopyError::TooLarge { bytes });
     }
     let free = free_bytes(&std::env::temp_dir())?;
     if free.is_some_and(|free| free < bytes.saturating_add(SPARE_BYTES)) {
-        return Err(CopyError::NoRoom { bytes });
+        return Err(CopyError::NoSpace { bytes });
     }
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
-    let (parts, waiting) = mpsc::channel(WAITING_PARTS);
+    let (parts, waiting) = mpsc::channel(QUEUED_CHUNKS);
     let (done, copied) = oneshot::channel();
-    // Unpacking and writing wait for a disk, which must not hold up the other members.
+    // Disk writes block, and must not delay the other members.
     std::thread::Builder::new().spawn(move || {
-        let parts = Parts {
+        let parts = ChunkReader {
             waiting,
             part: Bytes::new(),
         };
-        // Nobody to tell: the deadline has passed.
+        // The receiver is gone if the deadline has passed.
         let _ = done.send(unpack(parts, limit_bytes));
     })?;
     while let Some(part) = stream.next().await {
-        // The other side ends early only with an error of its own.
+        // The writer stops early only after an error, which is returned below.
         if parts.send(part?).await.is_err() {
             break;
         }
@@ -78,14 +69,14 @@ pub(super) async fn copy_file(
     Ok(copied.map_err(|_| io::Error::other("writing the file was interrupted"))??)
 }
 
-/// The first file of a tar.
-fn unpack(parts: Parts, limit_bytes: u64) -> io::Result<File> {
+/// Extracts the first file of a tar archive.
+fn unpack(parts: ChunkReader, limit_bytes: u64) -> io::Result<File> {
     let mut archive = tar::Archive::new(parts);
     for entry in archive.entries()? {
         let entry = entry?;
         if entry.header().entry_type().is_file() {
             let bytes = entry.size();
-            let mut file = nameless_file()?;
+            let mut file = unlinked_file()?;
             let written = io::copy(&mut entry.take(limit_bytes), &mut file)?;
             return if written == bytes {
                 Ok(file)
@@ -97,7 +88,7 @@ fn unpack(parts: Parts, limit_bytes: u64) -> io::Result<File> {
     Err(io::Error::other("the engine sent no file"))
 }
 
-fn nameless_file() -> io::Result<File> {
+fn unlinked_file() -> io::Result<File> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let name = format!("kubectl-etcd-health-{}-{number}.db", std::process::id());
@@ -111,13 +102,13 @@ fn nameless_file() -> io::Result<File> {
     Ok(file)
 }
 
-/// A stream's parts, read on another thread.
-struct Parts {
+/// A blocking reader for the chunks of an async stream.
+struct ChunkReader {
     waiting: mpsc::Receiver<Bytes>,
     part: Bytes,
 }
 
-impl Read for Parts {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
             match self.waiting.blocking_recv() {

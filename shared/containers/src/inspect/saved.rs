@@ -7,8 +7,9 @@ use std::collections::HashMap;
 use serde_json::{Deserializer, Value};
 
 use super::json::{at, text};
+use super::podman_saved::is_podman;
 use super::saved_types::normalize;
-use super::{InspectError, Source, referred_ids};
+use super::{EngineFacts, InspectError, Source, referred_ids};
 
 /// The size limit of saved output. One container takes about 10 KiB.
 pub const MAX_SAVED_BYTES: usize = 64 << 20;
@@ -53,6 +54,10 @@ pub fn parse_containers(
             .into_iter()
             .filter_map(|id| names.get(&id).map(|name| (id, name.clone())))
             .collect(),
+        engine: EngineFacts {
+            podman: is_podman(&container),
+            ..EngineFacts::default()
+        },
         container,
         ..Source::default()
     });
@@ -84,7 +89,7 @@ fn is_container(object: &Value) -> bool {
     object["Id"].is_string() && object["Config"].is_object() && object["HostConfig"].is_object()
 }
 
-/// The objects of every JSON document in the text. Lines between the documents are skipped.
+/// Returns the objects of every JSON document in the text, skipping lines between documents.
 fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
     let origin = || origin.to_owned();
     if bytes.len() > MAX_SAVED_BYTES {
@@ -171,7 +176,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inspect::{Changes, prepare, typed_command};
+    use crate::inspect::{Changes, one_line_command, prepare};
 
     fn container() -> Value {
         json!({"Id": "0123456789abcdef", "Name": "/cam", "Image": "sha256:1",
@@ -184,7 +189,7 @@ mod tests {
         sources
             .map(|source| {
                 let edited = prepare(source, &Changes::default(), false)?;
-                Ok(typed_command(&edited.request, &edited.source.engine))
+                Ok(one_line_command(&edited.request, &edited.source.engine))
             })
             .collect()
     }

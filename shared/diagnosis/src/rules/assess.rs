@@ -13,7 +13,10 @@ use super::{ClusterView, FAMILIES, member_health, outage};
 /// From everything seen to one conclusion.
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
-    let findings = explain(&view, view.check_all());
+    let mut findings = explain(&view, view.check_all());
+    for finding in &mut findings {
+        crate::evidence::add_caveats(&mut finding.remedy, &observation);
+    }
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
     let skipped_checks = skipped_checks(&view);

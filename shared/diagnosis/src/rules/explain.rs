@@ -49,7 +49,9 @@ const FOLLOWS: &[(&str, &str)] = &[
     (membership::UNSTARTED.id, membership::EVEN.id),
     (MEMBER_REMOVED, membership::EVEN.id),
     (learners::STALLED.id, membership::EVEN.id),
+    (learners::PRESENT.id, membership::EVEN.id),
     (MEMBER_REMOVED, membership::NO_MEMBER.id),
+    (membership::NO_MEMBER.id, membership::EVEN.id),
     (leftovers::FORCE_NEW.id, MEMBER_REMOVED),
     (disk::SLOW.id, disk::COMMIT_SLOW.id),
     (disk::SLOW.id, load::SLOW_APPLIES.id),
@@ -64,6 +66,7 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
     let mut findings = merge_same(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
+    super::histories::fold(view, &mut findings);
     outage::fold(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
     fold_following(&mut findings);

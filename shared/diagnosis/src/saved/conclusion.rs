@@ -247,8 +247,5 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
         ),
         _ => (CHECK, "kubectl etcd-health"),
     };
-    Some(Remedy {
-        text: text.to_owned(),
-        commands: vec![command.to_owned()],
-    })
+    Some(Remedy::new(text, [command.to_owned()]))
 }

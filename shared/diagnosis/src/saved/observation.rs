@@ -97,10 +97,7 @@ impl Roster {
         });
         for finding in &mut findings {
             let rule = catalogue().find(|(_, rule)| finding.id == rule.id);
-            finding.remedy = Remedy {
-                text: rule.map_or("", |(_, rule)| rule.remedy).to_owned(),
-                commands: Vec::new(),
-            };
+            finding.remedy = Remedy::new(rule.map_or("", |(_, rule)| rule.remedy), []);
         }
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         findings

@@ -7,8 +7,11 @@ mod clusters;
 mod etcd_ids;
 mod hashes;
 pub(crate) mod health;
+mod histories;
 mod identity;
 pub(crate) mod log_reading;
+mod login;
+mod missing;
 mod quorum;
 mod restored;
 mod revisions;
@@ -21,9 +24,12 @@ pub(crate) use addresses::{Move, hosts, is_loopback};
 pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
 pub use hashes::HashComparison;
 pub use health::{member_health, process_state};
+pub(crate) use histories::EMPTY_REVISION;
+pub use histories::{History, is_made_for};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
+pub use missing::MissingMember;
 pub use quorum::{followed_leader, quorum_size, tolerance};
 
 use crate::commands::Commands;
@@ -139,17 +145,18 @@ impl<'a> ClusterView<'a> {
     /// running member reports that it has no leader.
     pub(crate) fn quorum_is_lost(&self) -> bool {
         let quorum = &self.quorum;
-        quorum.voters > 0
-            && !self.quorum_holds()
+        !self.quorum_holds()
             && !self.is_slow()
-            && (quorum.unknown_voters < quorum.quorum || self.own().any(says_no_leader))
+            && (quorum.unknown_voters < quorum.quorum
+                || self.own().any(says_no_leader)
+                || self.has_no_leader_for_login())
     }
 
     /// A restarted member accepts connections but serves nothing until a leader is elected.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
-            && member.silent_with(&hangs).is_some()
+            && (member.silent_with(&hangs).is_some() || member.seen.cannot_log_in())
             && matches!(
                 member.process_state(),
                 ProcessState::Running | ProcessState::Unknown

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::ground::{Ground, Lost, place, show_key};
+use super::context::{LostRange, WalkContext, format_key, place};
 use super::leaf::Sink;
 use super::unit::{Unit, UnitTally};
 use super::walker::{Mode, Walker};
@@ -8,27 +8,27 @@ use crate::fault::{Fault, FaultKind, FaultLog, Step};
 use crate::layout::{BranchElement, BucketHeader, Meta, PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::Window;
 
-/// Units of a bucket at most, so that their list stays small.
+/// Limits the memory used by a bucket's list of units.
 const MAX_UNITS: usize = 100_000;
-/// Bytes of their keys at most; each unit holds two.
+/// Limits the total size of the units' boundary keys. Each unit stores two.
 const MAX_UNIT_KEY_BYTES: u64 = 8 * 1024 * 1024;
-/// Units that are enough for any number of threads.
+/// This many units keep any number of threads busy.
 const ENOUGH_UNITS: usize = 256;
-/// The same where leaves come next.
+/// This many units are enough if the next level consists of leaves.
 const ENOUGH_ABOVE_LEAVES: usize = 8;
-/// Levels looked down for the cut.
-const MAX_CUT_DEPTH: usize = 8;
+/// The deepest level at which a bucket is split into units.
+const MAX_SPLIT_DEPTH: usize = 8;
 
-/// A bucket found in the bucket of buckets.
+/// A top-level bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct BucketTree {
-    /// The name as it is, for hashing.
+    /// The name's bytes, for hashing.
     pub(crate) raw_name: Vec<u8>,
-    /// The name as shown.
+    /// The name formatted for display.
     pub(crate) name: String,
-    /// Its place in the order etcd walks the buckets, from 1.
+    /// The bucket's position in etcd's walk, starting at 1.
     pub(crate) order: u32,
-    /// The way to it.
+    /// The path from the file's root page to the bucket.
     pub(crate) path: Vec<Step>,
     /// The root page, 0 when inline.
     pub(crate) root: u64,
@@ -36,16 +36,15 @@ pub(crate) struct BucketTree {
     pub(crate) inline: Vec<u8>,
 }
 
-/// The buckets of a file and what was wrong on the way to them.
+/// The top-level buckets, and the faults found in the root bucket that lists them.
 #[derive(Debug, Default)]
-pub(crate) struct Forest {
+pub(crate) struct RootBucket {
     pub(crate) buckets: Vec<BucketTree>,
-    pub(crate) root: UnitTally,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<Lost>,
+    pub(crate) lost: Vec<LostRange>,
 }
 
-/// Only buckets may stand in the bucket of buckets.
+/// Rejects plain records, because the root bucket may contain only buckets.
 struct OnlyBuckets;
 
 impl Sink for OnlyBuckets {
@@ -54,9 +53,8 @@ impl Sink for OnlyBuckets {
     }
 }
 
-/// Walks the bucket of buckets.
-pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
-    let mut walker = Walker::new(ground, Mode::Verify);
+pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBucket {
+    let mut walker = Walker::new(context, Mode::Verify);
     let root = Unit {
         page: meta.root.root,
         from: None,
@@ -64,18 +62,17 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
         path: Box::new([]),
         above: 0,
     };
-    let tally = walker.walk("", 0, &root, &mut OnlyBuckets);
-    let mut forest = Forest {
-        root: tally,
+    walker.walk("", 0, &root, &mut OnlyBuckets);
+    let mut root_bucket = RootBucket {
         lost: walker.lost,
-        ..Forest::default()
+        ..RootBucket::default()
     };
-    forest.faults.merge(walker.faults);
+    root_bucket.faults.merge(walker.faults);
     for (index, (raw_name, value, path)) in walker.nested.into_iter().enumerate() {
-        let name = show_key("", &raw_name);
+        let name = format_key("", &raw_name);
         let order = u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1);
         match BucketHeader::parse(&value) {
-            Some(header) => forest.buckets.push(BucketTree {
+            Some(header) => root_bucket.buckets.push(BucketTree {
                 inline: value
                     .get(BucketHeader::BYTES..)
                     .unwrap_or_default()
@@ -91,11 +88,11 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
                 let kind = FaultKind::BucketTooShort {
                     bytes: value.len() as u64,
                 };
-                let fault = Fault::new(kind, Some(page), ground.offset(page));
-                forest
+                let fault = Fault::new(kind, Some(page), context.offset(page));
+                root_bucket
                     .faults
                     .push(fault.at(place(&name, &path, None, None), vec![order]));
-                forest.lost.push(Lost {
+                root_bucket.lost.push(LostRange {
                     bucket: name,
                     page,
                     from: None,
@@ -104,7 +101,7 @@ pub(crate) fn walk_forest(ground: &Ground<'_>, meta: &Meta) -> Forest {
             }
         }
     }
-    forest
+    root_bucket
 }
 
 impl BucketTree {
@@ -119,7 +116,7 @@ impl BucketTree {
         }
     }
 
-    /// Walks all of it on this thread.
+    /// Walks the whole bucket on this thread.
     pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> UnitTally {
         if self.root == 0 {
             walker.inline(&self.name, self.order, &self.path, &self.inline, sink)
@@ -128,19 +125,19 @@ impl BucketTree {
         }
     }
 
-    /// How deep to cut it so that there are units enough for the threads, and not too many.
-    pub(crate) fn cut_depth(&self, ground: &Ground<'_>) -> usize {
-        let mut window = Window::new(ground.source);
+    /// Chooses the depth at which to split the bucket into a suitable number of units.
+    pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
+        let mut window = Window::new(context.source);
         let mut level = vec![self.root];
-        for depth in 0..MAX_CUT_DEPTH {
+        for depth in 0..MAX_SPLIT_DEPTH {
             if level.len() >= ENOUGH_UNITS {
                 return depth;
             }
             let mut next = Vec::new();
             let mut key_bytes = 0;
             for &page in &level {
-                // The leaves themselves, or something broken.
-                let Some(children) = children(ground, &mut window, page) else {
+                // This level has a leaf or a damaged page.
+                let Some(children) = children(context, &mut window, page) else {
                     return depth;
                 };
                 key_bytes += children.iter().map(|child| child.0).sum::<u64>();
@@ -152,25 +149,28 @@ impl BucketTree {
             let Some(&first) = next.first() else {
                 return depth;
             };
-            // A unit costs more than a leaf does.
-            let are_leaves = children(ground, &mut window, first).is_none();
+            // The overhead of a unit exceeds the cost of walking one leaf.
+            let are_leaves = children(context, &mut window, first).is_none();
             if are_leaves && level.len() >= ENOUGH_ABOVE_LEAVES {
                 return depth;
             }
             level = next;
         }
-        MAX_CUT_DEPTH
+        MAX_SPLIT_DEPTH
     }
 }
 
-/// The children of a branch page with the length of their keys; `None` for a leaf or anything
-/// broken.
-fn children(ground: &Ground<'_>, window: &mut Window<'_>, page: u64) -> Option<Vec<(u64, u64)>> {
-    if page >= ground.file_pages.min(ground.high_water) {
+/// Returns the key length and page id of each child, or `None` for a leaf or a damaged page.
+fn children(
+    context: &WalkContext<'_>,
+    window: &mut Window<'_>,
+    page: u64,
+) -> Option<Vec<(u64, u64)>> {
+    if page >= context.file_pages.min(context.high_water) {
         return None;
     }
-    let bytes = usize::try_from(ground.page_bytes).ok()?;
-    let offset = ground.offset(page);
+    let bytes = usize::try_from(context.page_bytes).ok()?;
+    let offset = context.offset(page);
     let header = PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)?;
     if header.kind() != PageKind::Branch || header.overflow != 0 {
         return None;

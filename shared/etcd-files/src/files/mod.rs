@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From a path to a report: which files are there, each one checked, and whether they fit.
+//! Finds the files at a path, checks each one, and checks that they agree with each other.
 
 mod agreement;
+mod file_versions;
 mod inspect;
 mod layout;
 mod snapshot_database;
-mod stamps;
 
 pub(crate) use inspect::inspect_member;
 pub use inspect::{InspectOptions, inspect, inspect_bytes};

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a look at etcd's files brings, as data with a stable JSON.
+//! The results of checks. Their JSON form is stable.
 
 mod database;
-pub(crate) mod hex_id;
-mod verdict;
-mod whole;
+mod files;
 
 pub use database::{
-    BucketUse, DbReport, HeldState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
+    BucketUse, DbReport, DbState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
 };
-pub use verdict::Verdict;
-pub use whole::{FilesKind, FilesReport};
+pub use files::{FilesKind, FilesReport};

@@ -4,20 +4,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::chain::Chain;
+use super::checker::WalChecker;
 use super::report::{SegmentReport, WalReport};
 use super::segment::{Segment, segment_name, segments_in};
 use crate::Progress;
-use crate::filefault::{FileFault, FileFaultKind};
-use crate::report::Verdict;
+use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::source::{FileSource, Source};
 
 /// Checks all segments in `dir`. `start` is the index of the raft snapshot that the member starts
-/// from, 0 without one: the segments before the one that holds it have no entry it needs
-/// (`wal.openAtIndex`). `None` when nothing is known of snapshots.
-///
-/// # Errors
-/// When the directory cannot be listed.
+/// from, 0 if it has none, or `None` if that is unknown. The member needs no entries from the
+/// segments before that index (`wal.openAtIndex`).
 pub fn check_wal(
     dir: &Path,
     start: Option<u64>,
@@ -49,12 +45,12 @@ fn check_segments<S: Source>(
     start: Option<u64>,
     progress: &(dyn Fn(Progress) + Sync),
 ) -> WalReport {
-    let mut chain = Chain::default();
+    let mut checker = WalChecker::default();
     let mut reports: Vec<SegmentReport> = Vec::new();
     if segments.is_empty() {
-        chain
+        checker
             .faults
-            .push(FileFault::new(FileFaultKind::WalMissing).says(&[]));
+            .push(FileFault::new(FileFaultKind::WalMissing).with_messages(&[]));
     } else if let Some(start) = start
         && segments.iter().all(|segment| segment.first_index > start)
     {
@@ -63,9 +59,9 @@ fn check_segments<S: Source>(
             snapshot_index: start,
             first_index,
         };
-        chain
+        checker
             .faults
-            .push(FileFault::new(kind).says(&["wal: file not found"]));
+            .push(FileFault::new(kind).with_messages(&["wal: file not found"]));
     }
     let holds_start = |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
     let first_read = segments.iter().rposition(holds_start).unwrap_or(0);
@@ -79,34 +75,34 @@ fn check_segments<S: Source>(
             };
             let fault = FileFault::new(kind).of(&segment.name);
             // The message depends on the release and on whether the member starts before or after the gap.
-            chain.faults.push(fault.says(&[
+            checker.faults.push(fault.with_messages(&[
                 "wal: file not found",
                 "do not increase continuously",
                 "crc mismatch",
             ]));
-            // What follows does not continue the chain; a second message would say no more.
-            chain.is_broken = true;
+            // The checksums after a gap cannot match, so do not report them too.
+            checker.is_broken = true;
         }
         expected = segment.sequence.checked_add(1);
         if number > 0 && number == first_read {
-            chain.begin();
+            checker.begin();
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(chain.read(&segment.name, &file, number == last));
+                reports.push(checker.read(&segment.name, &file, number == last));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
                 let kind = FileFaultKind::Unreadable {
                     error: error.to_string(),
                 };
-                chain.faults.push(FileFault::new(kind).of(&segment.name));
-                chain.is_broken = true;
+                checker.faults.push(FileFault::new(kind).of(&segment.name));
+                checker.is_broken = true;
             }
         }
     }
-    chain.finish();
-    let mut report = chain.into_report(reports);
+    checker.finish();
+    let mut report = checker.into_report(reports);
     report.starts_in = segments
         .get(first_read)
         .filter(|_| first_read > 0)
@@ -114,8 +110,7 @@ fn check_segments<S: Source>(
     report
 }
 
-impl Chain {
-    /// The report of what has been read.
+impl WalChecker {
     pub(crate) fn into_report(self, segments: Vec<SegmentReport>) -> WalReport {
         let verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
         WalReport {

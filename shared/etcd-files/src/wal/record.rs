@@ -31,7 +31,7 @@ impl Record {
     }
 }
 
-/// The head of a `raftpb.Entry`.
+/// A `raftpb.Entry` without its type and data.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Entry {
     #[prost(uint64, tag = "2")]
@@ -80,13 +80,4 @@ pub struct Metadata {
     pub node_id: u64,
     #[prost(uint64, tag = "2")]
     pub cluster_id: u64,
-}
-
-/// `raftpb.ConfState`.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct ConfStateMessage {
-    #[prost(uint64, repeated, packed = "false", tag = "1")]
-    pub voters: Vec<u64>,
-    #[prost(uint64, repeated, packed = "false", tag = "2")]
-    pub learners: Vec<u64>,
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::machine::HELPER_INPUT;
 use diagnosis::model::{Refusal, RefusalId};
+use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;
@@ -40,6 +40,20 @@ pub async fn write_lock(
         ),
         "wait for that replacement to finish, or resume it",
     ))))
+}
+
+/// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
+/// owner of its parent, in which etcd would have created it.
+pub async fn create_data_dir(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+    let path = places.data_dir.as_str();
+    let lines = runner.run(&["stat", path], None).await?;
+    let is_absent = |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == node_helper::Kind::Absent);
+    if !lines.iter().any(is_absent) {
+        return Ok(());
+    }
+    let parent = format!("{path}/..");
+    let words = ["mkdir", path, "--", "like", &parent, path, "--private"];
+    check(runner.place(), runner.run(&words, None).await?).map(drop)
 }
 
 /// A lock file that cannot be parsed still counts as a lock.

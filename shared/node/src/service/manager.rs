@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use base::shell::{join, quote};
 use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
-use cluster::systemd::GUARD_DROP_IN;
 use diagnosis::model::Distribution;
+use machine::systemd::GUARD_DROP_IN;
 use serde_json::json;
 
 use super::drop_ins::{self, NewFile};
@@ -53,9 +53,7 @@ impl MemberManager for ServiceManager {
         };
         let files = self.join_files(&service, new).await?;
         let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
-        join_commands.extend(
-            self.manifest_command(&containers::docker::recreate::stamp(jiff::Timestamp::now())),
-        );
+        join_commands.extend(self.manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
             name: name.clone(),
             definition: json!({ "unit": text, "guarded": service.is_guarded() }),

@@ -8,10 +8,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::etcd::Endpoint;
-use cluster::machine::Socket;
-use cluster::systemd::{RancherServer, Source};
 use diagnosis::model::{Distribution, RefusalId};
+use etcd_api::Endpoint;
+use machine::Socket;
+use machine::systemd::{RancherServer, Source};
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};
@@ -178,10 +178,7 @@ impl ServiceManager {
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
             return Ok(());
         }
-        let kept = kept_manifest(
-            server,
-            &containers::docker::recreate::stamp(jiff::Timestamp::now()),
-        );
+        let kept = kept_manifest(server, &base::stamp::stamp(jiff::Timestamp::now()));
         self.control
             .helper(&["rename", &manifest, &kept], None)
             .await

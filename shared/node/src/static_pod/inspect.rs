@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cluster::kubernetes::EtcdPod;
 use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
 use jiff::Timestamp;
+use kubernetes::EtcdPod;
 
 use super::manifest::Manifest;
 use super::manifest_edit::edit_manifest;
@@ -48,6 +48,7 @@ impl StaticPodNode {
             forbidden: Vec::new(),
             record: None,
             joins_itself: false,
+            dependent_api_server: manifests.api_servers.dependent(&self.node),
             notes: Vec::new(),
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {

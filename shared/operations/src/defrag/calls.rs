@@ -6,11 +6,11 @@
 //! kubeconfig and an image that has no shell, etcdctl is then the only way to the members.
 
 use base::error::ShownError;
-use cluster::access::api::etcdctl::PodAsker;
-use cluster::etcd::{Endpoint, EtcdClient, EtcdError};
+use cluster::access::api::etcdctl::PodEtcdctl;
 use diagnosis::model::{Alarm, MemberId};
 use engine::lock::key::KEY;
 use engine::{Context, Failure};
+use etcd_api::{Endpoint, EtcdClient, EtcdError};
 
 /// A way to one member.
 pub(super) struct Calls<'a> {
@@ -20,7 +20,7 @@ pub(super) struct Calls<'a> {
 
 enum Route {
     Client(Box<EtcdClient>),
-    Etcdctl(PodAsker, Endpoint),
+    Etcdctl(PodEtcdctl, Endpoint),
 }
 
 impl<'a> Calls<'a> {

@@ -2,16 +2,16 @@
 
 //! Checks that no part of the old cluster is running where the recovery cannot stop it.
 
-use cluster::etcd::Endpoint;
 use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, has_quorum};
 use diagnosis::view::ClusterView;
 use engine::Failure;
+use engine::refuse;
+use etcd_api::Endpoint;
 use futures_util::future::join_all;
 
 use super::Recovery;
 use super::member::Member;
-use engine::refuse;
 
 /// What the ports of a member show.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,12 +23,17 @@ enum Response {
 
 impl Recovery {
     /// A quorum is no reason to refuse if it may have formed without the cluster's data. Until the
-    /// files are read, the observation has to suggest that. Then `evidence` has to show it.
+    /// files are read, the observation or `--source` has to suggest that.
+    /// Then `evidence` has to show it.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
             Some(evidence) => evidence.is_split(),
-            None => view.may_have_started_over(),
+            None => {
+                view.may_have_started_over()
+                    || view.histories().len() > 1
+                    || self.record.choices.source.is_some()
+            }
         };
         // A single member has a quorum at any address.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
@@ -45,7 +50,24 @@ impl Recovery {
             },
             "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
-        refuse(refusal.with([self.context.options.health_command()]))
+        // Health cannot read the files, so it would only advise this dry run again.
+        let doubted = self.members.iter().find(|member| {
+            let seen = view.member_of(&member.record.target);
+            evidence.is_some()
+                && member.node.is_some()
+                && seen.is_some_and(|seen| view.outvoted(seen).is_some())
+        });
+        let Some(name) = doubted.map(|member| base::shell::quote(member.name())) else {
+            return refuse(refusal.with([self.context.options.health_command()]));
+        };
+        let remedy = format!(
+            "give {name} the data of the running cluster. Its own files are set aside, not deleted"
+        );
+        let command = self
+            .context
+            .options
+            .command(&format!("node {name} --even-if-more-data"));
+        refuse(Refusal { remedy, ..refusal }.with([command]))
     }
 
     /// A member that cannot be stopped would keep serving old data. `--destroyed` does not
@@ -85,7 +107,8 @@ impl Recovery {
     /// The observation does not cover a member that only a snapshot or another member's files name.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(seen) = member.seen(&self.observation) {
-            return match seen.answered() || seen.peer_tls.value().is_some() {
+            return match seen.answered() || seen.cannot_log_in() || seen.peer_tls.value().is_some()
+            {
                 true => Response::Running,
                 false => Response::None,
             };
@@ -95,7 +118,7 @@ impl Recovery {
             match self
                 .context
                 .cluster
-                .client(url)
+                .connect(url)
                 .await
                 .map_err(|error| error.class())
             {
@@ -106,11 +129,13 @@ impl Recovery {
             }
         });
         let clients = self.client_urls(member).into_iter().map(async |url| {
-            let Ok(client) = self.context.cluster.client(&url).await else {
+            let Ok(client) = self.context.cluster.connect(&url).await else {
                 return Response::None;
             };
             match client.read(false).await {
                 Ok(_) => Response::HasQuorum,
+                // etcd checks the login only after a quorum has confirmed the read.
+                Err(error) if error.class() == ProbeErrorKind::Auth => Response::HasQuorum,
                 Err(_) => Response::Running,
             }
         });

@@ -5,13 +5,13 @@
 use std::rc::Rc;
 
 use base::error::ShownError;
-use cluster::etcd::Endpoint;
 use diagnosis::model::{
     ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     Refusal, RefusalId, Version,
 };
 use diagnosis::view::Target;
 use engine::target;
+use etcd_api::Endpoint;
 use node::view::{NodeView, RuntimeState};
 use node::{MemberManager, NodeRequest, Opened, Places};
 
@@ -137,7 +137,7 @@ impl Member {
         let machine = machine.ok().flatten();
         if distributions::has_own_procedure(request.observation) {
             if let Some(node) = &discovered {
-                self.server = distributions::Server::read(node, request.target, stamp).await;
+                self.server = distributions::read_server(node, request.target, stamp).await;
             }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
@@ -268,7 +268,10 @@ impl Member {
         let entry = listed.find(|(entry, seen)| {
             self.is_at(&entry.peer_urls) || self.is_at(&advertised(entry, seen).peer_urls)
         });
-        entry.map(|(_, seen)| seen)
+        entry.map(|(_, seen)| seen).or_else(|| {
+            let mut answering = observation.members.iter().filter(|seen| seen.answered());
+            answering.find(|seen| self.is_at(&Target::of(None, seen.process.as_ref()).peer_urls))
+        })
     }
 
     pub fn reached(&self) -> Result<(&Node, &Workspace), ShownError> {

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
-use cli::system::{free_bytes, make_private_folder, private_file};
-use cluster::etcd::EtcdClient;
+use cli::system::{create_private_dir, free_bytes, private_file};
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText, refuse};
+use etcd_api::EtcdClient;
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
 use tokio::sync::mpsc;
 
@@ -75,11 +75,12 @@ impl<O: OnCluster> Step<O> for Snapshot {
         let source = candidate.most_advanced();
         let source = source.ok_or_else(|| context.no_survivor())?;
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
-        make_private_folder(&directory).map_err(|error| unwritable(&directory, &error))?;
+        create_private_dir(&directory).map_err(|error| unwritable(&directory, &error))?;
         // The name depends only on the run, so that a file which a killed process left is removed.
         let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
         let _ = fs::remove_file(&partial);
         check_space(&directory, source.database_bytes())?;
+        operation.before_snapshot().await?;
         let from = source.label().to_owned();
         let client = context.cluster.client(source.endpoint()).await;
         let client = client.map_err(|error| failed(&from, &error.into()))?;
@@ -227,10 +228,11 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn failed(from: &str, error: &ShownError) -> Failure {
+    let check = "Check that member with `kubectl etcd-health`, then try again.";
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
         format!("the snapshot of \"{from}\" failed: {}", error.message()),
-        "Check that member with `kubectl etcd-health`, then try again.",
+        error.hints().first().map_or(check, String::as_str),
     )])
 }
 

@@ -1,48 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Starts the helper pod for `--via api-helper`.
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
+use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use kubernetes::model::EtcdDeployment;
+use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
+use machine::Machine;
 use net::{Pem, TlsMaterial};
 use tokio::time::timeout;
 
-use super::certificates;
 use crate::access::Settings;
 use crate::access::source::machine::manifest_folder;
-use crate::kubernetes::discovery::Discovered;
-use crate::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use crate::kubernetes::{EtcdPod, KubeTarget, KubernetesFound};
-use crate::machine::Machine;
 
-/// A helper that nobody removes ends itself after this long.
-const LIFE_SECONDS: u64 = 900;
+/// The kubelet stops the helper pod after this time, in case it is never removed.
+const POD_DEADLINE_SECONDS: u64 = 900;
 /// The time for starting the helper, and for reading a few small files with it.
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The kubelet's `staticPodPath` as kubeadm sets it.
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
-/// Where the helper is made.
+/// The namespace of the helper pod.
 const NAMESPACE: &str = "kube-system";
 
-/// Where k3s keeps a client's certificate for its embedded etcd: CA, certificate, key.
-const K3S: [&str; 3] = [
+/// The CA, client certificate and key for the embedded etcd of k3s.
+const K3S_CLIENT_FILES: [&str; 3] = [
     "/var/lib/rancher/k3s/server/tls/etcd/server-ca.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.key",
 ];
 
-/// Client certificate files on a node that carries etcd, best first.
-fn files_on(etcd: &Discovered, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
-    let mut files = pod.map(certificates::paths).unwrap_or_default();
+/// Returns the candidate client certificate files on an etcd node, best first.
+fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
+    let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
     if etcd.distribution == Some(Distribution::K3s) {
-        files.push(K3S.map(str::to_owned));
+        files.push(K3S_CLIENT_FILES.map(str::to_owned));
     }
     files
 }
 
-/// The folders of those files; one inside another is mounted with it.
-fn folders_of(files: &[[String; 3]]) -> Vec<String> {
+/// Returns the directories of these files, except those inside another of the directories.
+fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
     let mut folders: Vec<String> = files
         .iter()
         .flatten()
@@ -60,31 +61,26 @@ fn folders_of(files: &[[String; 3]]) -> Vec<String> {
     folders
 }
 
-/// A helper on a node.
-pub struct OnNode {
-    /// The pod.
+/// A running helper pod, and what it read on its node.
+pub struct NodeHelper {
     pub pod: HelperPod,
-    /// Its node.
     pub node: String,
-    /// The certificates that were given, else those of the node.
+    /// The certificates that the user gave, or else those of the node.
     pub tls: TlsMaterial,
-    /// The kubelet's manifests there, where etcd is among them.
+    /// The node's static pod manifests, if etcd is a kubeadm static pod.
     pub manifests: Option<ManifestFolder>,
 }
 
-/// Makes a helper pod on a node that carries etcd, from which every member is asked; certificates
-/// that were not given are read there, and the manifests.
-///
-/// # Errors
-/// There is no such node, or the helper is refused.
+/// Starts a helper pod on an etcd node, from which every member can be reached. Reads the node's
+/// manifests, and its certificates if the user gave none.
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &KubernetesFound,
+    found: &ApiDiscovery,
     given: &TlsMaterial,
-) -> Result<OnNode, ShownError> {
+) -> Result<NodeHelper, ShownError> {
     let etcd = &found.etcd;
-    let node = chosen_node(&found.observation.nodes, etcd).ok_or_else(|| {
+    let node = choose_node(&found.observation.nodes, etcd).ok_or_else(|| {
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .hinted("see `kubectl get nodes`")
     })?;
@@ -101,13 +97,13 @@ pub async fn open(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
-    let files = files_on(etcd, pod);
+    let files = certificate_files(etcd, pod);
     let mut folders = match given.cert {
-        None => folders_of(&files),
+        None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
     let has_manifests = found.observation.etcd.as_ref().is_some_and(|place| {
-        // kubeadm's folder; others keep theirs elsewhere.
+        // Other distributions keep their manifests elsewhere.
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
     });
     if has_manifests {
@@ -129,11 +125,11 @@ pub async fn open(
         own_directories: Vec::new(),
         files: Vec::new(),
         sees_processes: false,
-        deadline_seconds: Some(LIFE_SECONDS),
+        deadline_seconds: Some(POD_DEADLINE_SECONDS),
     };
     let helper = match HelperPod::start(target, &spec, &program).await {
-        // Where the pod's own paths are not the node's: connections can be made all the same.
-        Err(HelperPodError::NoFolder { .. }) => {
+        // The etcd pod's paths may not exist on the node. The helper can still open connections.
+        Err(HelperPodError::MissingPath { .. }) => {
             spec.folders.clear();
             HelperPod::start(target, &spec, &program).await?
         }
@@ -142,7 +138,11 @@ pub async fn open(
     let machine = helper.machine(&["agent"], DEADLINE).await?;
     let mut tls = given.clone();
     if tls.cert.is_none() {
-        let read = timeout(DEADLINE, material(machine.as_ref(), &files, &node.name)).await;
+        let read = timeout(
+            DEADLINE,
+            read_certificates(machine.as_ref(), &files, &node.name),
+        )
+        .await;
         let read = read.ok().filter(|_| machine.check_connection().is_ok());
         let node = node.name.clone();
         if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
@@ -160,7 +160,7 @@ pub async fn open(
         folder.node = Some(node.name.clone());
         manifests = Some(folder);
     }
-    Ok(OnNode {
+    Ok(NodeHelper {
         pod: helper,
         node: node.name.clone(),
         tls,
@@ -168,7 +168,7 @@ pub async fn open(
     })
 }
 
-/// One id for this process: each round of a watch finds the helper of the first.
+/// Returns one id for the whole process, so that every round of `--watch` reuses the helper pod.
 fn run_id() -> String {
     static RUN: OnceLock<String> = OnceLock::new();
     RUN.get_or_init(|| {
@@ -178,15 +178,18 @@ fn run_id() -> String {
     .clone()
 }
 
-/// The node to work from: ready, and best one whose etcd pod runs.
-fn chosen_node<'a>(nodes: &'a [NodeObservation], etcd: &Discovered) -> Option<&'a NodeObservation> {
+/// Chooses a ready node, preferring one whose etcd pod is running.
+fn choose_node<'a>(
+    nodes: &'a [NodeObservation],
+    etcd: &EtcdDeployment,
+) -> Option<&'a NodeObservation> {
     let ready = || nodes.iter().filter(|node| node.ready == Some(true));
-    let has_living_pod = |node: &&NodeObservation| {
+    let has_running_pod = |node: &&NodeObservation| {
         etcd.pods
             .iter()
-            .any(|pod| pod.runs() && pod.node.as_ref() == Some(&node.name))
+            .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
     };
-    ready().find(has_living_pod).or_else(|| ready().next())
+    ready().find(has_running_pod).or_else(|| ready().next())
 }
 
 fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
@@ -197,8 +200,12 @@ fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec
         .map_err(ShownError::failed)
 }
 
-/// The first set of CA, certificate and key that can be read completely.
-async fn material(machine: &dyn Machine, files: &[[String; 3]], node: &str) -> Option<[Pem; 3]> {
+/// Reads the first complete set of CA, certificate and key.
+async fn read_certificates(
+    machine: &dyn Machine,
+    files: &[[String; 3]],
+    node: &str,
+) -> Option<[Pem; 3]> {
     for [ca, cert, key] in files {
         let read = |path| async move {
             let text = machine.read_text(path).await?.into_bytes();

@@ -6,34 +6,32 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use diagnosis::model::{Distribution, KubernetesObservation};
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
+use kubernetes::helper_pod::HelperPod;
+use kubernetes::pods::port_forward;
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
 
-use crate::etcd::{Endpoint, EtcdError, Stream, StreamFactory};
-use crate::kubernetes::helper_pod::HelperPod;
-use crate::kubernetes::pods::port_forward;
-use crate::kubernetes::{EtcdPod, KubeError, KubeTarget};
-
-/// What the API server and a busy kubelet take to open a session.
-const OVERHEAD: Duration = Duration::from_secs(4);
-/// What they and the runtime take to start the helper in its pod.
+/// The time that the API server and a busy kubelet need to open a session.
+const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
+/// The time needed to start the helper binary in its pod.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
-/// Of kubeadm's static pods.
+/// The namespace of kubeadm's static pods.
 const NAMESPACE: &str = "kube-system";
 
-/// Streams to members through the API server: each goes to the pod that is at the endpoint's
-/// address, each in a session of its own.
+/// Opens a separate port-forward for each stream, to the pod at the endpoint's address.
 pub struct PodStreams {
     target: Arc<KubeTarget>,
-    /// Host of an endpoint → namespace and name of the pod there.
+    /// Maps a host to the namespace and name of its pod.
     pods: BTreeMap<String, (String, String)>,
-    /// The same for pods that the kubelets are yet to make, such as that of a member being replaced.
-    expected: BTreeMap<String, (String, String)>,
-    /// For addresses at which there is no pod: from another pod's node.
+    /// Pods that do not exist yet, such as that of a member that is being replaced.
+    expected_pods: BTreeMap<String, (String, String)>,
+    /// Connects to addresses that have no pod.
     helper: Option<HelperPod>,
 }
 
 impl PodStreams {
-    /// To these pods, by every address that they are known under.
+    /// Indexes the pods by all of their addresses.
     pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
         let mut known = BTreeMap::new();
         for pod in pods {
@@ -47,23 +45,23 @@ impl PodStreams {
         Self {
             target,
             pods: known,
-            expected: BTreeMap::new(),
+            expected_pods: BTreeMap::new(),
             helper: None,
         }
     }
 
-    /// The same, with the pods that kubeadm's nodes have whenever their etcd runs
-    /// (kubernetes pkg/kubelet/config/common.go: a static pod's name ends with its node's).
+    /// Adds the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
+    /// of its node (kubernetes pkg/kubelet/config/common.go).
     #[must_use]
     pub fn with_nodes(mut self, seen: &KubernetesObservation) -> Self {
-        self.expected = expected(seen);
+        self.expected_pods = expected_pods(seen);
         self
     }
 
-    /// The same, with a helper pod for members whose own pods are not there. A forward costs a
-    /// fraction of an exec, so it comes first.
+    /// Adds a helper pod for members that have no pod. A port-forward is tried first, because it costs
+    /// much less than an exec.
     #[must_use]
-    pub fn or_by(mut self, helper: HelperPod) -> Self {
+    pub fn with_helper(mut self, helper: HelperPod) -> Self {
         self.helper = Some(helper);
         self
     }
@@ -74,7 +72,8 @@ impl StreamFactory for PodStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
         let known = self.pods.get(&endpoint.host);
-        let Some((namespace, pod)) = known.or_else(|| self.expected.get(&endpoint.host)) else {
+        let Some((namespace, pod)) = known.or_else(|| self.expected_pods.get(&endpoint.host))
+        else {
             if let Some(helper) = &self.helper {
                 return helper.connect(endpoint).await;
             }
@@ -87,7 +86,7 @@ impl StreamFactory for PodStreams {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => match &self.helper {
                 Some(helper) if known.is_none() => helper.connect(endpoint).await,
-                _ => Err(not_forwarded(name, &error)),
+                _ => Err(forward_error(name, &error)),
             },
         }
     }
@@ -95,12 +94,12 @@ impl StreamFactory for PodStreams {
     fn overhead(&self) -> Duration {
         match &self.helper {
             Some(_) => EXEC_OVERHEAD,
-            None => OVERHEAD,
+            None => PORT_FORWARD_OVERHEAD,
         }
     }
 }
 
-fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
+fn expected_pods(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
     let place = seen.etcd.as_ref();
     let is_kubeadms = place.is_some_and(|place| {
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
@@ -114,7 +113,7 @@ fn expected(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> 
     addresses.collect()
 }
 
-fn not_forwarded(endpoint: String, error: &KubeError) -> EtcdError {
+fn forward_error(endpoint: String, error: &KubeError) -> EtcdError {
     EtcdError::NoRoute {
         endpoint,
         why: error.to_string(),
@@ -137,13 +136,13 @@ mod tests {
             }],
             ..KubernetesObservation::default()
         };
-        assert!(expected(&seen).is_empty(), "who knows where etcd is");
+        assert!(expected_pods(&seen).is_empty(), "who knows where etcd is");
         seen.etcd = Some(EtcdPlace {
             distribution: Some(Distribution::Kubeadm),
             static_pods: true,
             ..EtcdPlace::default()
         });
         let pod = ("kube-system".to_owned(), "etcd-cp-2".to_owned());
-        assert_eq!(expected(&seen).get("10.0.0.2"), Some(&pod));
+        assert_eq!(expected_pods(&seen).get("10.0.0.2"), Some(&pod));
     }
 }

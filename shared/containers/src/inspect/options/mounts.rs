@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Volumes, bind mounts, tmpfs.
+//! The options for volumes, bind mounts and tmpfs.
 
 use super::mount_csv;
 use super::view::{Family, View};
@@ -22,7 +22,7 @@ pub(super) const FAMILY: Family = Family {
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for bind in texts(view.host("Binds")) {
         if !bind.contains(':') {
-            // Only other clients name a path alone there; docker's puts it among the volumes.
+            // Only other API clients put a bare path in `Binds`. The docker CLI uses `Volumes`.
             let why = format!("{bind} has no source, so it is printed as an anonymous volume");
             spec.note("HostConfig.Binds", why);
         }
@@ -38,7 +38,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             spec.option("--volume", path, "Config.Volumes");
         }
     }
-    if view.says("HostConfig.VolumeDriver") {
+    if view.is_set("HostConfig.VolumeDriver") {
         spec.option(
             "--volume-driver",
             text(view.host("VolumeDriver")),
@@ -48,7 +48,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for mount in list(view.host("Mounts")) {
         mount_csv::emit(
             mount,
-            view.facts.api.is_none() || view.facts.speaks(1, 44),
+            view.facts.api.is_none() || view.facts.supports_api(1, 44),
             spec,
         );
     }

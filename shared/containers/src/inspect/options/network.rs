@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Network, ports, names.
+//! The options for the network mode, ports, links and DNS.
 
 use serde_json::Value;
 
@@ -38,7 +38,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     let bindings = view.host("PortBindings");
     for (port, _) in pairs(view.config("ExposedPorts")) {
         if bindings.get(port).is_none() {
-            spec.option("--expose", port_word(port), "Config.ExposedPorts");
+            spec.option("--expose", port_value(port), "Config.ExposedPorts");
         }
     }
     for (option, field) in [
@@ -48,7 +48,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--add-host", "HostConfig.ExtraHosts"),
     ] {
         for value in texts(view.field(field)) {
-            if option == "--dns" && !client::takes_address(value) {
+            if option == "--dns" && !client::accepts_address(value) {
                 spec.loss(field, format!("docker rejects the address {value:?}"));
                 continue;
             }
@@ -61,14 +61,15 @@ fn mode_option(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let omitted = mode.is_empty()
         || mode == "default"
-        || (mode == "bridge" && (view.facts.speaks(1, 45) || view.facts.podman));
+        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman));
     if omitted || is_user_defined(mode) {
         return;
     }
     spec.option("--network", mode, "HostConfig.NetworkMode");
 }
 
-/// `/source:/container/alias`, as the engine stores it, or what another client sent.
+/// Converts the stored form `/source:/container/alias` to `source:alias`. Other forms are
+/// unchanged.
 fn link_value(stored: &str) -> String {
     match stored.split_once(':') {
         Some((source, target)) if source.starts_with('/') => {
@@ -88,7 +89,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
                 field,
                 format!("{port} has no binding, so it is not published"),
             );
-            spec.option("--expose", port_word(port), field);
+            spec.option("--expose", port_value(port), field);
         }
         for binding in bindings {
             let (ip, host) = (text(at(binding, "HostIp")), text(at(binding, "HostPort")));
@@ -97,7 +98,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
             } else {
                 ip.to_owned()
             };
-            let port = port_word(port);
+            let port = port_value(port);
             let value = match (ip.as_str(), host) {
                 ("", "") => port.to_owned(),
                 ("", host) => format!("{host}:{port}"),
@@ -111,7 +112,7 @@ fn publish(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-/// `80/tcp` is said as `80`.
-fn port_word(port: &str) -> &str {
+/// Strips the default protocol, so that `80/tcp` becomes `80`.
+fn port_value(port: &str) -> &str {
     port.strip_suffix("/tcp").unwrap_or(port)
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Privileges, namespaces, kernel settings.
+//! The options for privileges, namespaces and kernel settings.
 
 use serde_json::Value;
 
@@ -56,7 +56,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--pid", "HostConfig.PidMode"),
         ("--isolation", "HostConfig.Isolation"),
     ] {
-        if view.says(field) {
+        if view.is_set(field) {
             spec.option(option, text(view.field(field)), field);
         }
     }
@@ -70,7 +70,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     for (key, value) in pairs(view.host("Sysctls")) {
         let field = "HostConfig.Sysctls";
-        if view.facts.speaks(1, 48)
+        if view.facts.supports_api(1, 48)
             && !view.facts.podman
             && let Some(generic) = client::interface_sysctl(key)
         {
@@ -78,7 +78,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
                 "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
                 text(value)
             ));
-        } else if client::takes_sysctl(key) {
+        } else if client::accepts_sysctl(key) {
             key_value("--sysctl", field, key, text(value), spec);
         } else {
             spec.loss(field, format!("docker rejects the name {key:?}"));
@@ -100,14 +100,14 @@ fn security_option(value: &str, spec: &mut RunSpec) {
                 );
                 return;
             }
-            // docker takes a file's name only, and stores the file's content.
+            // The CLI accepts only a file name, but the engine stores the file's content.
             spec.file("--security-opt", "seccomp=", profile, field);
         }
         _ => spec.option("--security-opt", value, field),
     }
 }
 
-/// `systempaths=unconfined` is the client's: it sends two empty lists instead of none.
+/// The CLI implements `systempaths=unconfined` by sending two empty lists instead of nulls.
 fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The command as text.
+//! Renders a container as a shell command, an argument list or a Compose file.
 
 mod argv;
 mod compose;
@@ -8,10 +8,8 @@ mod compose_file;
 mod compose_resources;
 mod compose_volumes;
 mod shell;
-mod visible;
 mod yaml;
 
 pub use argv::argv;
 pub use compose::compose;
 pub use shell::{ShellStyle, Verb, shell};
-pub use visible::{visible, visible_json};

@@ -4,28 +4,26 @@ use base::shell::quote;
 
 use crate::inspect::spec::{Connect, RunSpec, Value};
 
-/// How the text is laid out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShellStyle {
-    /// Everything on one line (values with newlines keep them).
+    /// Prints the command on one line, apart from newlines within values.
     pub one_line: bool,
-    /// Which command.
     pub verb: Verb,
 }
 
-/// `docker run` or `docker create`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Verb {
-    /// `docker run`; `docker create` and `docker start` where one command is not enough.
+    /// `docker run`, or `docker create` and `docker start` if one command is not enough.
     #[default]
     Run,
     /// `docker create`, without a start.
     Create,
 }
 
-/// The text for a shell. Where `docker run` cannot say all, a script of `docker create`,
-/// `docker network connect` and `docker start`.
+/// Renders the command for a shell. If `docker run` is not enough, renders a script of `docker
+/// create`, `docker network connect` and `docker start`.
 pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
+    let program = spec.program();
     let run = style.verb == Verb::Run && !spec.needs_script();
     let (line, and) = match style.one_line {
         true => (" ", " && "),
@@ -40,14 +38,14 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         });
     }
     if !spec.unset_variables.is_empty() {
-        // Options that name a variable without a value take the caller's, if it is set.
+        // `--env NAME` would otherwise copy the value from the caller's environment.
         text.push_str("env");
         for name in &spec.unset_variables {
             text.push_str(&format!(" -u {}", quote(name)));
         }
         text.push(' ');
     }
-    text.push_str(if run { "docker run" } else { "docker create" });
+    text.extend([program, if run { " run" } else { " create" }]);
     if run && spec.detach {
         text.push_str(" --detach");
     }
@@ -57,7 +55,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         match &option.value {
             None => {}
             Some(Value::Word(word)) => {
-                // With "=" no value can be taken for an option.
+                // Joining with "=" prevents the value from being read as an option.
                 let joined = if word.starts_with('-') || word.is_empty() {
                     '='
                 } else {
@@ -81,21 +79,21 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         if connect.again {
             let network = quote(&connect.network);
             text.push_str(&format!(
-                "{and}docker network disconnect {network} {}",
+                "{and}{program} network disconnect {network} {}",
                 quote(&spec.name)
             ));
         }
         text.push_str(and);
-        text.push_str(&connect_line(connect, &spec.name));
+        text.push_str(&connect_line(program, connect, &spec.name));
     }
     if style.verb == Verb::Run && !run {
-        text.push_str(&format!("{and}docker start {}", quote(&spec.name)));
+        text.push_str(&format!("{and}{program} start {}", quote(&spec.name)));
     }
     text
 }
 
-fn connect_line(connect: &Connect, name: &str) -> String {
-    let mut text = "docker network connect".to_owned();
+fn connect_line(program: &str, connect: &Connect, name: &str) -> String {
+    let mut text = format!("{program} network connect");
     for (option, value) in &connect.options {
         text.push_str(&format!(" {option} {}", quote(value)));
     }

@@ -110,12 +110,12 @@ fn each_member_is_asked_itself_also_where_no_process_of_it_is_seen() {
             member.process = None;
         }
     }
-    for (hash, member) in (1..).zip(&mut observation.members) {
-        if let Probe::Answered { value, .. } = &mut member.hash_kv {
-            value.hash = hash;
-        }
-    }
-    let commands = commands(observation);
+    let run = crate::commands::Commands(&observation);
+    let commands: Vec<_> = observation
+        .members
+        .iter()
+        .flat_map(|member| run.backup(member))
+        .collect();
     for index in 1..=3 {
         assert_eq!(
             commands[index - 1],
@@ -202,7 +202,8 @@ fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() 
 fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
     let mut observation: Observation =
         serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
-    let commands = |o: &Observation| findings(o.clone()).remove(0).remedy.commands;
+    let commands =
+        |o: &Observation| Vec::from_iter(findings(o.clone())[0].remedy.all_commands().cloned());
     assert_eq!(top(observation.clone()), "node-down-with-member");
     assert_eq!(
         commands(&observation),

@@ -2,118 +2,20 @@
 
 //! Expired certificates, changed addresses, restarts by the kubelet and separate restores.
 
-use jiff::SignedDuration;
-
 use crate::model::{
-    CertificateFile, CertificateRole, CgroupDriver, Distribution, HostAddress, HostFacts,
-    KubeletFacts, MemberObservation, Observation, Probe, ProbeErrorKind, ProcessKind,
-    ProcessObservation, ProcessState, Severity, SigningFiles, Termination, Verdict, Via,
+    CertificateRole, CgroupDriver, Distribution, MemberObservation, Probe, ProbeErrorKind,
+    Severity, Verdict,
 };
 use crate::rules::{assess, grouped};
-use crate::testing::{
-    answered, at, certificate, cluster, crash_loop, findings, ids, listed, now, silence, top,
+use crate::testing::nodes::{
+    DAMAGE, all_expired, configure, expire, host, moved, on_nodes, process, set_addresses, stopped,
 };
+use crate::testing::{answered, at, cluster, crash_loop, findings, ids, listed, silence, top};
 
-const DAMAGE: &str =
-    "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
-
-/// A cluster that was reached over ssh, with one certificate on each node.
-fn on_nodes(size: usize, distribution: Option<Distribution>) -> Observation {
-    let mut observation = cluster(size);
-    observation.access.via = Via::Ssh;
-    observation.access.flags = vec!["--ssh n1".to_owned()];
-    observation.access.distribution = distribution;
-    for index in 1..=size {
-        let file = |role| CertificateFile {
-            role,
-            path: "/pki/member.crt".to_owned(),
-            facts: certificate(index),
-            signing: Some(SigningFiles {
-                key: "/pki/member.key".to_owned(),
-                ca: "/pki/ca.crt".to_owned(),
-                ca_key: "/pki/ca.key".to_owned(),
-            }),
-        };
-        let process = process(&mut observation, index);
-        process.kind = match distribution {
-            Some(Distribution::Kubeadm) => ProcessKind::Pod,
-            _ => ProcessKind::LocalProcess,
-        };
-        process.host = Some(HostFacts {
-            certificates: vec![file(CertificateRole::Server), file(CertificateRole::Peer)],
-            settings_files: vec!["/etc/etcd.env".to_owned()],
-            unit: Some("etcd.service".to_owned()),
-            ..HostFacts::default()
-        });
-        let address = format!("10.0.0.{index}");
-        configure(&mut observation, index, &address, &address);
-        set_addresses(&mut observation, index, &[&address]);
-    }
-    observation
-}
-
-fn process(observation: &mut Observation, index: usize) -> &mut ProcessObservation {
-    at(observation, index).process.as_mut().unwrap()
-}
-
-fn host(observation: &mut Observation, index: usize) -> &mut HostFacts {
-    process(observation, index).host.as_mut().unwrap()
-}
-
-fn configure(observation: &mut Observation, index: usize, advertised: &str, listening: &str) {
-    let flags = &mut process(observation, index).config.flags;
-    for (flag, address, port) in [
-        ("initial-advertise-peer-urls", advertised, 2380),
-        ("advertise-client-urls", advertised, 2379),
-        ("listen-peer-urls", listening, 2380),
-        ("listen-client-urls", listening, 2379),
-    ] {
-        flags.insert(flag.to_owned(), format!("https://{address}:{port}"));
-    }
-}
-
-fn set_addresses(observation: &mut Observation, index: usize, addresses: &[&str]) {
-    let own = addresses.iter().map(|address| HostAddress {
-        address: address.parse().unwrap(),
-        interface: if address.starts_with("172.") {
-            "docker0"
-        } else {
-            "eth0"
-        }
-        .to_owned(),
-    });
-    host(observation, index).addresses = own.collect();
-}
-
-fn expire(observation: &mut Observation, index: usize, days_left: i64) {
-    for file in &mut host(observation, index).certificates {
-        file.facts.not_after = now() + SignedDuration::from_hours(24 * days_left);
-    }
-}
-
-fn all_expired(distribution: Option<Distribution>) -> Observation {
-    let mut observation = on_nodes(3, distribution);
-    for index in 1..=3 {
-        expire(&mut observation, index, -3);
-        silence(
-            at(&mut observation, index),
-            ProbeErrorKind::CertificateExpired,
-        );
-    }
-    observation
-}
-
-fn moved(size: usize, members: &[usize]) -> Observation {
-    let mut observation = on_nodes(size, None);
-    for &index in members {
-        set_addresses(
-            &mut observation,
-            index,
-            &["172.17.0.1", &format!("192.168.0.{index}")],
-        );
-        silence(at(&mut observation, index), ProbeErrorKind::NoRoute);
-    }
-    observation
+/// Returns the steps of a procedure, after checking that only the final check is outside the chain.
+fn steps_of(commands: &[String]) -> Vec<&str> {
+    assert_eq!(commands.len(), 2);
+    commands.iter().flat_map(|it| it.split(" &&\n")).collect()
 }
 
 #[test]
@@ -153,6 +55,7 @@ fn kubeadm_renews_every_node_before_it_restarts_any() {
         .remove(0)
         .remedy
         .commands;
+    let commands = steps_of(&commands);
     let steps = [
         "renew",
         "renew",
@@ -199,12 +102,14 @@ fn a_moved_member_gets_certificates_then_the_list_then_its_settings() {
         let steps = [
             "IP:127.0.0.1,IP:192.168.0.2",
             "member update a100000000000002 --peer-urls=https://192.168.0.2:2380",
+            "cp -aH /etc/etcd.env",
             r"'s/\b10\.0\.0\.2\b/192.168.0.2/g' /etc/etcd.env",
             "systemctl restart etcd.service",
             "kubectl etcd-health",
         ];
-        assert_eq!(found[0].remedy.commands.len(), steps.len());
-        for (command, step) in found[0].remedy.commands.iter().zip(steps) {
+        let commands = steps_of(&found[0].remedy.commands);
+        assert_eq!(commands.len(), steps.len());
+        for (command, step) in commands.iter().zip(steps) {
             assert!(command.contains(step), "{command}");
         }
     }
@@ -216,10 +121,7 @@ fn a_cluster_that_has_moved_as_a_whole_is_recovered() {
     assert_eq!(assessment.verdict, Verdict::Degraded);
     assert_eq!(ids(&assessment), ["member-moved"; 3]);
     let commands = &assessment.findings[0].remedy.commands;
-    assert_eq!(
-        commands.last().unwrap(),
-        "kubectl etcd-replace recover --ssh n1"
-    );
+    assert!(commands[0].ends_with(" &&\nkubectl etcd-replace recover --ssh n1"));
     assert!(!commands.concat().contains("member update"));
 }
 
@@ -234,6 +136,7 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
     for (observation, words) in [(several, "several addresses"), (without_key, "CA's key")] {
         let remedy = findings(observation).remove(0).remedy;
         assert!(remedy.text.contains(words), "{remedy:?}");
+        assert!(!remedy.text.contains("following steps"));
         assert_eq!(remedy.commands, ["kubectl etcd-health --ssh n1"]);
     }
 }
@@ -249,6 +152,34 @@ fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
         ("member-moved", Severity::Warning)
     );
     assert!(finding.remedy.commands[0].ends_with("--peer-urls=https://10.0.0.1:2380"));
+}
+
+#[test]
+fn a_node_without_ip_is_listed_as_not_checked() {
+    let mut observation = moved(3, &[2]);
+    set_addresses(&mut observation, 2, &[]);
+    let skipped = assess(observation).skipped_checks.remove(0);
+    assert_eq!(
+        [skipped.checks, skipped.members],
+        [["address"], ["etcd-n2"]]
+    );
+}
+
+#[test]
+fn rke1_sets_no_data_aside_unless_the_other_members_have_a_quorum() {
+    let mut observation = moved(3, &[1, 2, 3]);
+    observation.access.distribution = Some(Distribution::Rke1);
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(remedy.text.contains("restoring a snapshot") && remedy.commands.is_empty());
+}
+
+#[test]
+fn a_node_that_was_not_visited_gets_the_login_of_the_others() {
+    let mut observation = on_nodes(2, None);
+    "ssh://ubuntu@n1:2222".clone_into(&mut process(&mut observation, 1).seen_on);
+    at(&mut observation, 2).process = None;
+    let command = crate::commands::Commands(&observation).on_member(&observation.members[1], "id");
+    assert_eq!(command, "ssh ssh://ubuntu@10.0.0.2:2222 sudo id");
 }
 
 #[test]
@@ -269,27 +200,6 @@ fn nat_and_an_outdated_setting_are_not_moves() {
     let mut outdated = on_nodes(3, None);
     configure(&mut outdated, 2, "10.9.9.9", "10.0.0.2");
     assert_eq!(top(outdated), "");
-}
-
-/// The only member of a kubeadm cluster, which the kubelet has just stopped for the fifth time.
-fn stopped(change: impl FnOnce(&mut KubeletFacts)) -> Observation {
-    let mut observation = on_nodes(1, Some(Distribution::Kubeadm));
-    silence(at(&mut observation, 1), ProbeErrorKind::Refused);
-    let mut facts = KubeletFacts {
-        last_termination: Some(Termination {
-            started_at: Some(now() - SignedDuration::from_mins(3)),
-            finished_at: Some(now() - SignedDuration::from_mins(1)),
-            ..Termination::default()
-        }),
-        kubelet_driver: Some(CgroupDriver::Systemd),
-        runtime_driver: Some(CgroupDriver::Systemd),
-        ..KubeletFacts::default()
-    };
-    change(&mut facts);
-    host(&mut observation, 1).kubelet = Some(facts);
-    let process = process(&mut observation, 1);
-    (process.state, process.restart_count) = (ProcessState::Restarting, Some(5));
-    observation
 }
 
 #[test]

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per command and the list of them.
+//! Dispatches the helper's commands.
 
 mod agent;
 mod connect;
@@ -31,14 +31,14 @@ use core::ffi::CStr;
 
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
-/// The path at fault, what was tried with it, and the kernel's word.
+/// The path, the failed operation and the error number.
 type Fault = (&'static CStr, &'static str, Errno);
 
-/// Runs one command; its exit code.
-pub fn run(words: Words) -> i32 {
+/// Runs one command and returns its exit code.
+pub fn run(words: Command) -> i32 {
     let name = words.get(0).unwrap_or(c"").to_bytes();
     match name {
         b"version" => version::run(),
@@ -76,18 +76,18 @@ pub fn run(words: Words) -> i32 {
     }
 }
 
-/// The command line is wrong: says which command.
+/// Reports a usage error in the command `name`.
 fn usage(name: &[u8]) -> i32 {
     Line::new("usage").text("command", name).print();
     crate::USAGE
 }
 
-/// Prints the line of a command that works on two paths; its exit code.
-fn told(line: Line, done: Result<(), Fault>) -> i32 {
+/// Prints the result of a command that uses two paths, and returns its exit code.
+fn report_result(line: Line, done: Result<(), Fault>) -> i32 {
     match done {
         Ok(()) => {
             line.flag("ok", true).print();
-            crate::DONE
+            crate::SUCCESS
         }
         Err((path, tried, error)) => {
             line.text("fault", path.to_bytes())

@@ -2,20 +2,20 @@
 
 //! Finds etcd on a machine by its files, processes and logs. `--via local` and `--ssh` share it.
 
+mod disk_usage;
 mod distributions;
 mod evidence;
 mod host;
-mod installation;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
 mod process;
+mod storage;
 mod survey;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests;
 
 pub use distributions::{Search, find_installation};
-pub use installation::Installation;
 pub use process::{RunningServer, running_servers};
 pub use survey::{Survey, survey};

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Escapes untrusted text, so that it cannot control the terminal or reverse the text direction.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
+
+use crate::human::controls_terminal;
+
+/// Replaces each unsafe character with a numeric escape such as `\u{1b}`.
+pub fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        if controls_terminal(c) {
+            shown.extend(c.escape_unicode());
+        } else {
+            shown.push(c);
+        }
+    }
+    shown
+}
+
+/// Escapes the unsafe characters in JSON text, without changing its meaning or its line breaks.
+pub fn printable_json(json: &str) -> String {
+    let mut shown = String::with_capacity(json.len());
+    for c in json.chars() {
+        if c != '\n' && controls_terminal(c) {
+            let _ = write!(shown, "\\u{:04x}", u32::from(c));
+        } else {
+            shown.push(c);
+        }
+    }
+    shown
+}
+
+/// Like [`printable`], but uses short escapes such as `\n`, and keeps Unicode line separators.
+pub fn visible(text: &str) -> String {
+    text.chars()
+        .flat_map(|c| {
+            let plain = !c.is_control() && !is_direction(c);
+            if plain {
+                vec![c]
+            } else {
+                c.escape_default().collect()
+            }
+        })
+        .collect()
+}
+
+/// Formats a value as JSON, and escapes the same characters as [`visible`].
+pub fn visible_json(value: &Value, pretty: bool) -> String {
+    let text = if pretty {
+        format!("{value:#}")
+    } else {
+        value.to_string()
+    };
+    text.chars()
+        .map(|c| match c {
+            '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(c)),
+            c if is_direction(c) => format!("\\u{:04x}", u32::from(c)),
+            c => c.to_string(),
+        })
+        .collect()
+}
+
+/// Characters that change the direction in which text is shown.
+fn is_direction(c: char) -> bool {
+    matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_steers_a_terminal_is_shown_as_an_escape() {
+        let text = "a\u{1b}[2J\u{7f}\u{9b}31m\u{202e}\u{2067}\r\n\tü…日";
+        assert_eq!(
+            printable(text),
+            "a\\u{1b}[2J\\u{7f}\\u{9b}31m\\u{202e}\\u{2067}\\u{d}\\u{a}\\u{9}ü…日"
+        );
+    }
+
+    #[test]
+    fn json_keeps_its_meaning() {
+        let value = serde_json::json!({ "key": "\u{9b}31m\u{1b}\u{202e}\nü" });
+        let json = serde_json::to_string_pretty(&value).unwrap();
+        let shown = printable_json(&json);
+        assert!(!shown.chars().any(|c| c != '\n' && controls_terminal(c)));
+        assert_eq!(
+            serde_json::from_str::<serde_json::Value>(&shown).unwrap(),
+            value
+        );
+    }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use etcd_api::Endpoint;
+
+/// How etcdctl is called in one pod.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Etcdctl {
+    /// The paths of the CA, the client certificate and its key in the container.
+    pub files: Option<[String; 3]>,
+    /// The container's environment. etcdctl rejects a flag whose variable is also set.
+    pub environment: BTreeMap<String, String>,
+    pub dial_timeout: Duration,
+    pub command_timeout: Duration,
+}
+
+impl Etcdctl {
+    /// Builds the command line that runs `command` against one endpoint.
+    pub fn command_line(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
+        let mut command_line = vec!["etcdctl".to_owned()];
+        let mut flag = |name: &str, value: String| {
+            let variable = format!("ETCDCTL_{}", name.to_ascii_uppercase().replace('-', "_"));
+            if !self.environment.contains_key(&variable) {
+                command_line.push(format!("--{name}={value}"));
+            }
+        };
+        flag("endpoints", endpoint.to_owned());
+        if let Some([ca, cert, key]) = &self.files {
+            flag("cacert", ca.clone());
+            flag("cert", cert.clone());
+            flag("key", key.clone());
+        }
+        flag("dial-timeout", go_duration(self.dial_timeout));
+        flag("command-timeout", go_duration(self.command_timeout));
+        flag("write-out", "json".to_owned());
+        command_line.extend(command.iter().map(|word| (*word).to_owned()));
+        command_line
+    }
+}
+
+/// Returns the pod's `ETCDCTL_ENDPOINTS` if it leads to a member other than `endpoint`.
+///
+/// etcdctl rejects `--endpoints` while that variable is set, so another member's response would be
+/// mistaken for this one's. `own` means that the endpoint is the pod's, so loopback also reaches it.
+pub fn conflicting_endpoints<'a>(
+    environment: &'a BTreeMap<String, String>,
+    endpoint: &Endpoint,
+    own: bool,
+) -> Option<&'a str> {
+    let set = environment.get("ETCDCTL_ENDPOINTS")?;
+    let is_here = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
+    let leads_there = Endpoint::parse(set, endpoint.tls)
+        .is_ok_and(|at| at.authority() == endpoint.authority() || own && is_here(&at.host));
+    (set.contains(',') || !leads_there).then_some(set)
+}
+
+fn go_duration(duration: Duration) -> String {
+    format!("{}ms", duration.as_millis())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_that_leads_to_other_members_is_seen() {
+        let endpoint = Endpoint::parse("https://10.0.0.1:2379", true).unwrap();
+        let cases = [
+            (None, true, false),
+            (Some("https://10.0.0.1:2379"), true, false),
+            (Some("https://127.0.0.1:2379"), true, false),
+            (Some("https://127.0.0.1:2379"), false, true),
+            (Some("https://10.0.0.2:2379"), true, true),
+            (
+                Some("https://10.0.0.1:2379,https://10.0.0.2:2379"),
+                true,
+                true,
+            ),
+        ];
+        for (set, own, another) in cases {
+            let set = set.map(|set| ("ETCDCTL_ENDPOINTS".to_owned(), set.to_owned()));
+            let environment = set.into_iter().collect();
+            let got = conflicting_endpoints(&environment, &endpoint, own).is_some();
+            assert_eq!(got, another, "{environment:?} {own}");
+        }
+    }
+
+    #[test]
+    fn a_flag_is_omitted_if_its_variable_is_set() {
+        let etcdctl = Etcdctl {
+            files: Some(["/ca", "/cert", "/key"].map(str::to_owned)),
+            environment: BTreeMap::from([("ETCDCTL_CACERT".to_owned(), "/x".to_owned())]),
+            dial_timeout: Duration::from_secs(2),
+            command_timeout: Duration::from_secs(5),
+        };
+        assert_eq!(
+            etcdctl
+                .command_line("https://a:2379", &["member", "list"])
+                .join(" "),
+            "etcdctl --endpoints=https://a:2379 --cert=/cert --key=/key --dial-timeout=2000ms \
+             --command-timeout=5000ms --write-out=json member list"
+        );
+    }
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+
+use base::error::ShownError;
+use diagnosis::model::{
+    AccessReport, KubernetesObservation, ListedMember, ManifestFolder, ProcessObservation,
+};
+use etcd_api::{Dialer, Endpoint, StreamFactory};
+use net::{TlsMaterial, client_config};
+use tokio::sync::mpsc;
+
+use super::topology_cache::CacheKeys;
+use crate::access::api::etcdctl::PodEtcdctl;
+use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
+
+/// The endpoints, credentials and transport with which to observe a cluster.
+///
+/// Results that are still pending arrive through the channels, so a slow source delays nothing else.
+pub struct Access {
+    /// How etcd is reached.
+    pub report: AccessReport,
+    /// The endpoints to probe first.
+    pub seeds: Vec<Endpoint>,
+    /// Certificates for etcd; keys stay in memory.
+    pub tls: TlsMaterial,
+    /// The tunnel to use instead of direct TCP connections, such as a port-forward.
+    pub streams: Option<Arc<dyn StreamFactory>>,
+    /// Set if the members are queried with the etcdctl in their pods.
+    pub etcdctl: Option<PodEtcdctl>,
+    pub login: Option<Login>,
+    /// Processes that run etcd, as the engines and nodes report them.
+    pub processes: mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>,
+    /// The result of the Kubernetes query, if one was started.
+    pub kubernetes: Option<mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>>,
+    /// The static pod directories that could be read.
+    pub manifest_folders: Vec<ManifestFolder>,
+    /// Members known from configuration or from the cache, for when no member answers.
+    pub expected: ExpectedCluster,
+    /// The keys under which the topology is cached.
+    pub cache_keys: CacheKeys,
+    /// Receives the unresponsive hosts, so that their Docker engines are not awaited.
+    pub silent: SilentHosts,
+    pub settings: Arc<Settings>,
+}
+
+/// What the settings and the topology cache say about the cluster.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExpectedCluster {
+    pub members: Vec<ListedMember>,
+    /// The latest cached revision, or 0 if it is unknown.
+    pub revision: i64,
+    /// The endpoints and nodes that the user named.
+    pub named: NamedTargets,
+}
+
+impl Access {
+    /// Creates a dialer for the members. Fails if the certificates are unusable.
+    pub fn dialer(&self) -> Result<Dialer, ShownError> {
+        let tls = Arc::new(client_config(&self.tls)?);
+        let dialer = Dialer::new(tls, self.settings.dial_timeout);
+        Ok(match &self.streams {
+            Some(streams) => dialer.over(Arc::clone(streams)),
+            None => dialer,
+        })
+    }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Selects the access method and opens it.
+
+use std::sync::Arc;
+
+use base::error::ShownError;
+use diagnosis::model::Via;
+use futures_util::future::LocalBoxFuture;
+use kubernetes::{KubeLogin, current_context};
+
+use super::Access;
+use super::choose::{MethodInputs, choose};
+use super::kube_task::KubeTask;
+use super::machines::LocalEtcd;
+use super::opener::Opener;
+use crate::access::settings::named::unused_note;
+use crate::access::source::machine::Search;
+use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
+
+/// Opens the access method given with `--via`, or else the first that applies.
+pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownError>> {
+    // Each crate that awaits an unboxed future gets its own copy of the code, which is large.
+    Box::pin(select_and_open(settings))
+}
+
+async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
+    let settings = Arc::new(settings);
+    let (context, kubeconfig_error) = match current_context(&kube_options(&settings)) {
+        // The kubeconfig describes another cluster.
+        _ if settings.disposable.is_some() => (None, None),
+        Ok(context) => (context, None),
+        Err(error) if settings.kube_given => return Err(error.into()),
+        Err(error) => (None, Some(error)),
+    };
+    let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    let kubeconfig = context.is_some() || in_pod;
+    let search = match settings.via {
+        Some(Via::Local) => Search::Processes,
+        _ if kubeconfig => Search::Distributions,
+        _ => Search::Services,
+    };
+    let tls = settings.tls()?;
+    let given = MethodInputs {
+        forced: settings.via,
+        endpoints: settings.endpoints_origin,
+        docker: settings.docker_origin,
+        ssh: settings.ssh_origin,
+        kube_flags: settings.kube_given,
+        kubeconfig,
+        local_files: false,
+    };
+    let local = match choose(&given) {
+        // These take precedence over a local etcd and do not use its certificates.
+        Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
+        _ => LocalEtcd::find(&settings, search, &tls).await,
+    };
+    // A user who cannot read the node's keys goes on to the API server, if there is one.
+    let unreadable = local.as_ref().filter(|_| kubeconfig);
+    let unreadable = unreadable.and_then(|local| local.tls.clone().err());
+    let via = choose(&MethodInputs {
+        local_files: local.is_some() && unreadable.is_none(),
+        ..given
+    });
+    let via = match (via, kubeconfig_error) {
+        (Err(no_method), Some(error)) => {
+            let error = ShownError::from(error);
+            let combined = no_method.caused_by(error.message());
+            let hints = error.hints().iter();
+            return Err(hints.fold(combined, |combined, hint| combined.hinted(hint)));
+        }
+        (Ok(via), Some(error)) if needs_kubernetes(&settings, via) => return Err(error.into()),
+        (via, _) => via?,
+    };
+    let is_automatic = settings.via.is_none() && !settings.kube_given;
+    let local_error = unreadable.filter(|_| via == Via::Api && is_automatic);
+    let notes = local_error.map(|error| {
+        format!(
+            "{}, so the Kubernetes API is used instead of this machine's files",
+            error.message()
+        )
+    });
+    let kube = match kubeconfig {
+        true => start_kubernetes(&settings, via)?,
+        false => None,
+    };
+    let notes = notes.into_iter().chain(unused_note(&settings, via));
+    let opener = Opener {
+        notes: notes.collect(),
+        named: NamedTargets::default(),
+        settings,
+        tls,
+        via,
+        context,
+        kube,
+        silent: SilentHosts::default(),
+    };
+    match via {
+        Via::Endpoints => opener.endpoints(),
+        Via::Docker => opener.docker().await,
+        Via::Local => opener.local(local).await,
+        Via::Ssh => opener.ssh().await,
+        _ => opener.api(local).await,
+    }
+}
+
+/// Whether the access method cannot find the nodes without a kubeconfig.
+fn needs_kubernetes(settings: &Settings, via: Via) -> bool {
+    match via {
+        Via::Endpoints | Via::Local => false,
+        Via::Docker => settings.has_docker_pattern(),
+        Via::Ssh => settings.has_ssh_pattern(),
+        _ => true,
+    }
+}
+
+/// Starts the Kubernetes query, unless the user named the members directly and gave no kubectl flag.
+fn start_kubernetes(settings: &Settings, via: Via) -> Result<Option<KubeTask>, ShownError> {
+    let is_named_directly =
+        via == Via::Endpoints || settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
+    if is_named_directly && !settings.kube_given {
+        return Ok(None);
+    }
+    let is_required = settings.kube_given || needs_kubernetes(settings, via);
+    let namespace = settings.kube.namespace.clone();
+    match KubeLogin::load(&kube_options(settings)) {
+        Ok(login) => Ok(Some(KubeTask::spawn(login, namespace, is_required))),
+        Err(error) if is_required => Err(error.into()),
+        Err(_) => Ok(None),
+    }
+}

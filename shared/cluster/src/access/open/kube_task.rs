@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::model::KubernetesObservation;
+use kubernetes::{ApiDiscovery, KubeError, KubeLogin, KubeTarget, is_up_without_etcd, observe};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
+
+use crate::access::nodes::SourceResult;
+
+/// How many times the API server is tried before it counts as down.
+const MAX_ATTEMPTS: u32 = 4;
+/// No further attempt starts after this time.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(350);
+
+/// Delivers the result of the Kubernetes query.
+pub(super) type KubeReceiver = mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>;
+
+/// The API client, and what was discovered with it.
+pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
+
+/// A query of the Kubernetes API that runs in the background.
+pub(super) struct KubeTask {
+    /// The server's address.
+    pub server: String,
+    result: JoinHandle<Result<ApiResponse, KubeError>>,
+    /// The time from which timeouts are measured.
+    started_at: watch::Receiver<Option<Instant>>,
+}
+
+impl KubeTask {
+    /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
+    ///
+    /// The login may be interactive. If the result `is_required`, timeouts start after the login.
+    /// Otherwise the result only adds to the report, and they start immediately.
+    pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
+        let server = login.server.clone();
+        let (begin, started_at) = watch::channel((!is_required).then(Instant::now));
+        let result = tokio::spawn(async move {
+            let target = Arc::new(login.log_in().await?);
+            begin.send_replace(Some(Instant::now()));
+            let found = match observe_with_retries(&target, namespace.as_deref()).await {
+                Err(error) if error.is_transient() && is_up_without_etcd(&target).await => {
+                    let server = target.server.clone();
+                    return Err(KubeError::NoEtcd { server });
+                }
+                found => found?,
+            };
+            Ok((target, found))
+        });
+        Self {
+            server,
+            result,
+            started_at,
+        }
+    }
+
+    /// Waits for the result without a timeout.
+    pub async fn result(&mut self) -> Result<ApiResponse, KubeError> {
+        (&mut self.result).await.unwrap_or_else(|error| {
+            Err(KubeError::Other {
+                server: self.server.clone(),
+                what: "the nodes".to_owned(),
+                why: format!("the request was interrupted: {error}"),
+            })
+        })
+    }
+
+    /// Waits for the result until `limit`. After a timeout, the query keeps running.
+    pub async fn result_within(
+        &mut self,
+        limit: Duration,
+    ) -> Option<Result<ApiResponse, KubeError>> {
+        match self.began().await {
+            Some(began) => timeout_at(began + limit, self.result()).await.ok(),
+            // The login failed, so the task has finished.
+            None => Some(self.result().await),
+        }
+    }
+
+    async fn began(&mut self) -> Option<Instant> {
+        let began = self.started_at.wait_for(Option::is_some).await;
+        began.ok().and_then(|at| *at)
+    }
+
+    /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
+    pub fn forward(mut self, limit: Duration) -> KubeReceiver {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            let result = self.result_within(limit).await.unwrap_or_else(|| {
+                self.result.abort();
+                Err(KubeError::TimedOut {
+                    server: self.server.clone(),
+                    what: "listing the nodes".to_owned(),
+                    seconds: limit.as_secs(),
+                })
+            });
+            let _ = sender.send(match result {
+                Ok((_, found)) => SourceResult::Found(found.observation),
+                Err(error) => {
+                    let why = error.to_string();
+                    match missing(self.server, error) {
+                        SourceResult::Found(mut found) => {
+                            found.notes.push(why);
+                            SourceResult::Found(found)
+                        }
+                        missing => missing,
+                    }
+                }
+            });
+        });
+        receiver
+    }
+}
+
+/// Converts a failed query to a result.
+pub(super) fn missing(server: String, error: KubeError) -> SourceResult<KubernetesObservation> {
+    if error.is_rejection() {
+        // The server is reachable, but rejects this account.
+        return SourceResult::Found(KubernetesObservation {
+            server,
+            reachable: Some(Ok(())),
+            ..KubernetesObservation::default()
+        });
+    }
+    SourceResult::Missing {
+        place: server,
+        error: error.into(),
+    }
+}
+
+/// Returns a channel that already holds the result.
+pub(super) fn ready(arrival: SourceResult<KubernetesObservation>) -> KubeReceiver {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let _ = sender.send(arrival);
+    receiver
+}
+
+/// Retries transient errors, because a load balancer takes seconds to notice a failed API server.
+async fn observe_with_retries(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+) -> Result<ApiDiscovery, KubeError> {
+    let began = Instant::now();
+    let mut left = MAX_ATTEMPTS;
+    loop {
+        left -= 1;
+        match observe(target, namespace).await {
+            Err(error) if error.is_transient() && left > 0 && began.elapsed() < RETRY_TIMEOUT => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            answer => return answer,
+        }
+    }
+}

@@ -1,0 +1,354 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use diagnosis::model::{ClusterId, ListedMember, Observation};
+use etcd_api::Endpoint;
+use etcetera::BaseStrategy as _;
+use jiff::Timestamp;
+use kubernetes::CurrentContext;
+use net::{TlsMaterial, fingerprint};
+use serde::{Deserialize, Serialize};
+
+/// The last known names, URLs and ids of a cluster. It never contains a secret.
+///
+/// The API server fails when etcd does, so this may be the only record of where the members are during
+/// an outage. It is never an input to a plan.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Topology {
+    /// The version of the file format.
+    pub schema: String,
+    pub cluster_id: ClusterId,
+    pub saved_at: Timestamp,
+    /// The cluster's latest revision when this was saved.
+    #[serde(default)]
+    pub revision: i64,
+    /// The lookup keys. See [`CacheKeys`].
+    #[serde(default)]
+    pub keys: BTreeSet<String>,
+    pub members: Vec<ListedMember>,
+    /// The name and address of each node.
+    pub nodes: Vec<(String, String)>,
+}
+
+impl Topology {
+    /// Whether this topology was saved for the context.
+    pub fn is_of(&self, context: &CurrentContext) -> bool {
+        self.keys.contains(&context_key(context))
+    }
+
+    /// Returns the names and addresses of the nodes, or of the members if no nodes are known.
+    pub(crate) fn node_addresses(&self) -> Vec<(String, String)> {
+        if !self.nodes.is_empty() {
+            return self.nodes.clone();
+        }
+        let of = |member: &ListedMember| {
+            let peer = member.peer_urls.first()?;
+            Some((member.label(), Endpoint::parse(peer, true).ok()?.host))
+        };
+        self.members.iter().filter_map(of).collect()
+    }
+
+    /// Returns the members' client endpoints.
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        let urls = self.members.iter().filter_map(|m| m.client_urls.first());
+        urls.filter_map(|url| Endpoint::parse(url, true).ok())
+            .collect()
+    }
+}
+
+const SCHEMA: &str = "kubectl-etcd/topology/v1";
+
+/// The lookup keys of a topology: its kubeconfig context and its endpoints.
+///
+/// A key must never match another cluster, so it includes the CA. Two sites with the same private
+/// network can share context names, addresses and even the cluster id, which derives from addresses.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CacheKeys {
+    context: Option<String>,
+    /// The `host:port` of each seed endpoint.
+    endpoints: BTreeSet<String>,
+    /// The fingerprint of etcd's CA. Without it, endpoints are not used as keys.
+    ca: Option<String>,
+}
+
+impl CacheKeys {
+    /// Creates the keys of one run. Pass no `context` if the user named endpoints or engines, because
+    /// those may belong to another cluster.
+    pub fn of(context: Option<&CurrentContext>, seeds: &[Endpoint], tls: &TlsMaterial) -> Self {
+        Self {
+            context: context.map(context_key),
+            endpoints: seeds.iter().filter_map(endpoint_key).collect(),
+            ca: tls.ca_fingerprint(),
+        }
+    }
+
+    fn all(&self) -> BTreeSet<String> {
+        let ca = self.ca.iter();
+        let endpoints = ca.flat_map(|ca| self.endpoints.iter().map(move |at| format!("{at} {ca}")));
+        endpoints.chain(self.context.clone()).collect()
+    }
+
+    /// Returns the cache file name, keyed by context, or else by cluster id and CA. A cluster with the
+    /// same key is the same cluster or its successor, so it overwrites the file.
+    fn file_name(&self, cluster: ClusterId) -> Option<String> {
+        let identity = match (&self.context, &self.ca) {
+            (Some(context), _) => context.clone(),
+            (None, Some(ca)) => format!("{cluster} {ca}"),
+            (None, None) => return None,
+        };
+        Some(format!("{}.json", fingerprint(&[identity.as_bytes()])))
+    }
+}
+
+fn context_key(context: &CurrentContext) -> String {
+    format!("context {} {}", context.name, context.fingerprint)
+}
+
+/// Returns `host:port`, except for loopback, where a forwarded port can lead to any cluster.
+fn endpoint_key(endpoint: &Endpoint) -> Option<String> {
+    let address = endpoint.host.parse::<std::net::IpAddr>();
+    let is_here = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
+    (!is_here).then(|| endpoint.authority())
+}
+
+fn read(file: &Path) -> Option<Topology> {
+    let topology: Topology = serde_json::from_str(&fs::read_to_string(file).ok()?).ok()?;
+    (topology.schema == SCHEMA).then_some(topology)
+}
+
+/// A directory with one topology file for each cluster.
+#[derive(Clone, Debug)]
+pub struct TopologyCache {
+    directory: PathBuf,
+}
+
+impl TopologyCache {
+    /// Uses `$XDG_CACHE_HOME/kubectl-etcd/topology`.
+    pub fn in_home() -> Option<Self> {
+        let base = etcetera::choose_base_strategy().ok()?;
+        Some(Self::at(&base.cache_dir().join("kubectl-etcd/topology")))
+    }
+
+    pub fn at(directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+        }
+    }
+
+    /// Returns the context's topology, or else the newest that matches a key, so that a failed member's
+    /// endpoint still leads to the others. Unreadable files are skipped, because this is only a cache.
+    pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
+        // Reading every file for every context would make a check of all contexts quadratic.
+        let own = keys
+            .context
+            .as_ref()
+            .and(keys.file_name(ClusterId::default()));
+        if let Some(topology) = own.and_then(|file| read(&self.directory.join(file))) {
+            return Some(topology);
+        }
+        let keys = keys.all();
+        let found = self
+            .all()
+            .into_iter()
+            .filter(|t| !t.keys.is_disjoint(&keys));
+        found.max_by_key(|topology| topology.saved_at)
+    }
+
+    /// Returns every readable topology.
+    pub fn all(&self) -> Vec<Topology> {
+        let Ok(entries) = fs::read_dir(&self.directory) else {
+            return Vec::new();
+        };
+        entries
+            .filter_map(|entry| read(&entry.ok()?.path()))
+            .collect()
+    }
+
+    /// Saves the observed topology if it has a key. A write error is harmless, and only needs a note.
+    pub fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
+        let Some(cluster_id) = observation.cluster_id else {
+            return Ok(());
+        };
+        let members: Vec<ListedMember> = observation.listed().map(|(l, _)| l.clone()).collect();
+        let Some(file) = keys.file_name(cluster_id).filter(|_| !members.is_empty()) else {
+            return Ok(());
+        };
+        let mut keys = keys.clone();
+        let urls = members.iter().flat_map(|member| &member.client_urls);
+        let own = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
+        keys.endpoints.extend(own);
+        // If no node has a member, the nodes belong to another cluster.
+        let has_members = observation.members.iter().any(|m| m.node.is_some());
+        let kubernetes = observation.kubernetes.iter().filter(|_| has_members);
+        let nodes = kubernetes.flat_map(|k| &k.nodes);
+        let headers = observation.members.iter().filter_map(|m| m.status.value());
+        let headers = headers.map(|status| status.header);
+        let own = headers.filter(|header| header.cluster_id == cluster_id);
+        let topology = Topology {
+            schema: SCHEMA.to_owned(),
+            cluster_id,
+            saved_at: observation.taken_at,
+            revision: own.map(|header| header.revision).max().unwrap_or(0),
+            keys: keys.all(),
+            members,
+            nodes: nodes
+                .filter_map(|n| Some((n.name.clone(), n.addresses.first()?.clone())))
+                .collect(),
+        };
+        fs::create_dir_all(&self.directory)?;
+        // The rename is atomic, so concurrent runs never leave a partial file.
+        let temporary = self
+            .directory
+            .join(format!(".{file}.{}", std::process::id()));
+        let mut out = fs::File::create(&temporary)?;
+        out.write_all(serde_json::to_string_pretty(&topology)?.as_bytes())?;
+        drop(out);
+        fs::rename(&temporary, self.directory.join(file))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::{AccessReport, ListSource, MemberObservation, OBSERVATION_SCHEMA, Via};
+    use net::Pem;
+
+    /// Returns an observation of a one-member cluster at this address.
+    fn seen(id: u64, address: &str) -> Observation {
+        let listed = ListedMember {
+            client_urls: vec![format!("https://{address}:2379")],
+            ..ListedMember::default()
+        };
+        Observation {
+            schema: OBSERVATION_SCHEMA.to_owned(),
+            taken_at: Timestamp::now(),
+            access: AccessReport {
+                via: Via::Endpoints,
+                distribution: None,
+                source: String::new(),
+                flags: Vec::new(),
+                from_cache: None,
+                notes: Vec::new(),
+                without_process: Vec::new(),
+            },
+            cluster_id: Some(ClusterId(id)),
+            list_source: ListSource::default(),
+            members: vec![MemberObservation {
+                listed: Some(listed),
+                ..MemberObservation::default()
+            }],
+            hash_revision: None,
+            kubernetes: None,
+            manifest_folders: Vec::new(),
+        }
+    }
+
+    /// Returns a context that differs from the others only in its fingerprint.
+    fn context(site: &str) -> CurrentContext {
+        CurrentContext {
+            name: "kubernetes-admin@kubernetes".to_owned(),
+            fingerprint: site.to_owned(),
+        }
+    }
+
+    fn tls(ca: &str) -> TlsMaterial {
+        let text = format!("-----BEGIN CERTIFICATE-----\n{ca}\n-----END CERTIFICATE-----\n");
+        TlsMaterial {
+            ca: Some(Pem {
+                origin: String::new(),
+                text: text.into_bytes(),
+            }),
+            ..TlsMaterial::default()
+        }
+    }
+
+    fn by_endpoint(url: &str, tls: &TlsMaterial) -> CacheKeys {
+        CacheKeys::of(None, &[Endpoint::parse(url, true).unwrap()], tls)
+    }
+
+    /// Returns the first host of the matching cluster, which identifies it in these tests.
+    fn found(cache: &TopologyCache, keys: &CacheKeys) -> Option<String> {
+        let topology = cache.find(keys)?;
+        Some(topology.endpoints()[0].host.clone())
+    }
+
+    #[test]
+    fn a_cluster_is_found_by_what_led_to_it_and_by_any_member() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
+        let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &own).unwrap();
+        assert_eq!(found(&cache, &own).as_deref(), Some("10.0.0.1"));
+        // The context is enough before any certificate is known.
+        let early = CacheKeys::of(Some(&context("a")), &[], &TlsMaterial::default());
+        assert_eq!(found(&cache, &early).as_deref(), Some("10.0.0.1"));
+        let member = by_endpoint("10.0.0.1", &tls("AAAA"));
+        assert_eq!(found(&cache, &member).as_deref(), Some("10.0.0.1"));
+        let text = fs::read_dir(directory.path())
+            .unwrap()
+            .flatten()
+            .next()
+            .unwrap();
+        let text = fs::read_to_string(text.path()).unwrap();
+        assert!(!text.contains("BEGIN"), "{text}");
+    }
+
+    #[test]
+    fn two_sites_with_the_same_names_addresses_and_ids_stay_apart() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
+        // Only the second members differ: the first one's address makes the same cluster id.
+        for (site, ca, address) in [("a", "AAAA", "10.0.0.2"), ("b", "BBBB", "10.0.0.3")] {
+            let first = Endpoint::parse("10.0.0.1", true).unwrap();
+            let keys = CacheKeys::of(Some(&context(site)), &[first], &tls(ca));
+            cache.save(&seen(1, address), &keys).unwrap();
+        }
+        let of_context =
+            |site: &str| found(&cache, &CacheKeys::of(Some(&context(site)), &[], &tls("")));
+        assert_eq!(of_context("a").as_deref(), Some("10.0.0.2"));
+        assert_eq!(of_context("b").as_deref(), Some("10.0.0.3"));
+        assert_eq!(of_context("c"), None);
+        let of_ca = |tls: &TlsMaterial| found(&cache, &by_endpoint("10.0.0.1", tls));
+        assert_eq!(of_ca(&tls("AAAA")).as_deref(), Some("10.0.0.2"));
+        assert_eq!(of_ca(&tls("BBBB")).as_deref(), Some("10.0.0.3"));
+        // Without a matching CA, the site is unknown.
+        let anyone = TlsMaterial {
+            insecure: true,
+            ..tls("AAAA")
+        };
+        for tls in [tls("CCCC"), anyone, TlsMaterial::default()] {
+            assert_eq!(of_ca(&tls), None);
+        }
+    }
+
+    #[test]
+    fn another_port_of_a_node_and_a_forwarded_port_are_no_keys() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
+        let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &forwarded).unwrap();
+        assert_eq!(found(&cache, &forwarded), None);
+        let events = by_endpoint("https://10.0.0.1:2381", &tls("AAAA"));
+        assert_eq!(found(&cache, &events), None);
+        let own = by_endpoint("https://10.0.0.1:2379", &tls("AAAA"));
+        assert!(found(&cache, &own).is_some());
+    }
+
+    #[test]
+    fn a_new_cluster_replaces_the_entry_of_its_context() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = TopologyCache::at(directory.path());
+        let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &by_context).unwrap();
+        cache.save(&seen(2, "10.0.0.9"), &by_context).unwrap();
+        // The old cluster can still be found by its endpoint.
+        let old = by_endpoint("10.0.0.1", &tls("AAAA"));
+        cache.save(&seen(1, "10.0.0.1"), &old).unwrap();
+        assert_eq!(found(&cache, &by_context).as_deref(), Some("10.0.0.9"));
+        assert_eq!(found(&cache, &old).as_deref(), Some("10.0.0.1"));
+    }
+}

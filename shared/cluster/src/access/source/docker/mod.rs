@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds etcd containers through Docker engines.
+
+pub mod container;
+mod engines;
+
+pub use engines::{
+    ContainerConfig, DiscoveryOptions, EngineTarget, collect_endpoints, spawn, targets,
+};

@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use diagnosis::model::ProbeErrorKind;
+use diagnosis::view::list_text;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+
+use super::probe::timed;
+use super::reference_list::ReferenceList;
+use super::{EndpointProbes, Prober};
+
+/// The note for an election that finished during the check, and so does not affect the result.
+const ELECTED_MEANWHILE: &str =
+    "the members had no leader at first, but elected one during the check";
+
+/// Why the members must be probed again before any conclusion is drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecheckReason {
+    /// A majority of the voters responds, but no linearizable read succeeds. An election may be under
+    /// way, or the cluster is slow.
+    NoLeader,
+    /// The members report different leaders, terms or lists, possibly because of a change during the
+    /// check.
+    Contradiction,
+}
+
+pub struct Recheck {
+    /// The results that replace the first ones.
+    pub answers: Vec<EndpointProbes>,
+    pub note: Option<String>,
+}
+
+/// Returns a reason to recheck if the first results may show only a transient state.
+pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<RecheckReason> {
+    let voters: Vec<_> = list.members.iter().filter(|m| !m.is_learner).collect();
+    let own: Vec<&EndpointProbes> = probes
+        .iter()
+        .filter(|a| {
+            a.header().is_some_and(|h| {
+                Some(h.cluster_id) == list.cluster_id && voters.iter().any(|v| v.id == h.member_id)
+            })
+        })
+        .collect();
+    let without_leader = |probes: &&EndpointProbes| {
+        probes.linearizable_read.error().is_some_and(|error| {
+            matches!(
+                error.kind,
+                ProbeErrorKind::NoLeader | ProbeErrorKind::NoAnswer
+            )
+        })
+    };
+    // A member may have been probed at two addresses.
+    let headers = own.iter().filter_map(|a| a.header());
+    let answering: BTreeSet<_> = headers.map(|header| header.member_id).collect();
+    let is_majority = answering.len() > voters.len() / 2;
+    if !voters.is_empty() && is_majority && own.iter().all(without_leader) {
+        return Some(RecheckReason::NoLeader);
+    }
+    contradict(&own).then_some(RecheckReason::Contradiction)
+}
+
+/// Whether the diagnosis would report different leaders, terms or lists.
+fn contradict(own: &[&EndpointProbes]) -> bool {
+    let statuses = own.iter().filter_map(|a| Some((a, a.status.value()?)));
+    let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
+    // A member without a quorum may be in a term of its own for as long as it is cut off.
+    let confirmed = statuses.filter(|(a, _)| a.linearizable_read.value().is_some());
+    let terms: BTreeSet<u64> = confirmed.map(|(_, status)| status.raft_term).collect();
+    let lists = own.iter().filter_map(|a| a.member_list.value());
+    let lists: BTreeSet<String> = lists.map(|(_, list)| list_text(list)).collect();
+    let leaders = leaders.iter().filter(|leader| leader.0 != 0).count();
+    leaders > 1 || terms.len() > 1 || lists.len() > 1
+}
+
+/// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
+/// linearizable read, and refreshes only their status if none succeeds.
+pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
+    let answering: Vec<&EndpointProbes> = probes.iter().filter(|a| a.header().is_some()).collect();
+    let waited = prober.call_timeout;
+    if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
+        return Recheck {
+            answers: with_new_status(&answering).await,
+            note: Some(format!(
+                "a majority responds, but no linearizable read succeeded in {} s of retries",
+                seconds(waited)
+            )),
+        };
+    }
+    let prober = Prober {
+        sample: None,
+        ..prober.clone()
+    };
+    let again: FuturesUnordered<_> = answering
+        .iter()
+        .map(|probes| prober.probe(probes.endpoint.clone()))
+        .collect();
+    Recheck {
+        answers: again.collect().await,
+        note: (reason == RecheckReason::NoLeader).then(|| ELECTED_MEANWHILE.to_owned()),
+    }
+}
+
+/// Refreshes the status in each result. A slow cluster still has its leader and the term of the first
+/// responses, whereas one without a quorum has lost its leader by now.
+async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
+    let again: FuturesUnordered<_> = answering
+        .iter()
+        .map(|probes| async move {
+            let mut probes = EndpointProbes::clone(probes);
+            if let Some(client) = probes.client.clone() {
+                probes.status = timed(client.status()).await;
+            }
+            probes
+        })
+        .collect();
+    again.collect().await
+}
+
+/// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
+/// returns true and all probes are repeated.
+async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
+    let clients: Vec<_> = answering.iter().filter_map(|a| a.client.as_ref()).collect();
+    if clients.is_empty() {
+        return true;
+    }
+    let reads: FuturesUnordered<_> = clients
+        .into_iter()
+        .map(|client| prober.linearizable_read(client))
+        .collect();
+    let mut confirmed = std::pin::pin!(reads.filter(|read| {
+        // etcd checks the permission only after it has confirmed the read.
+        let answered = read.error().is_none_or(|e| e.kind == ProbeErrorKind::Auth);
+        std::future::ready(answered)
+    }));
+    confirmed.next().await.is_some()
+}
+
+fn seconds(duration: Duration) -> f64 {
+    duration.as_secs_f64()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::model::{
+        ClusterId, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader, Status,
+    };
+    use etcd_api::Endpoint;
+
+    fn list() -> ReferenceList {
+        ReferenceList {
+            cluster_id: Some(ClusterId(1)),
+            members: (1..=3)
+                .map(|id| ListedMember {
+                    id: MemberId(id),
+                    ..ListedMember::default()
+                })
+                .collect(),
+            ..ReferenceList::default()
+        }
+    }
+
+    fn answer(member: u64, read: Probe<ReadProbe>) -> EndpointProbes {
+        let header = ResponseHeader {
+            cluster_id: ClusterId(1),
+            member_id: MemberId(member),
+            ..ResponseHeader::default()
+        };
+        EndpointProbes {
+            serializable_read: Probe::answered(ReadProbe { header }, Duration::ZERO),
+            linearizable_read: read,
+            ..EndpointProbes::not_probed(Endpoint {
+                tls: true,
+                host: format!("10.0.0.{member}"),
+                port: 2379,
+            })
+        }
+    }
+
+    fn no_leader() -> Probe<ReadProbe> {
+        Probe::failed(ProbeErrorKind::NoLeader, "no leader")
+    }
+
+    #[test]
+    fn a_majority_without_a_leader_is_asked_once_more() {
+        let two = [answer(1, no_leader()), answer(3, no_leader())];
+        assert_eq!(reason_for(&list(), &two), Some(RecheckReason::NoLeader));
+    }
+
+    #[test]
+    fn a_minority_is_not_rechecked() {
+        let twice = [answer(1, no_leader()), answer(1, no_leader())];
+        assert_eq!(reason_for(&list(), &twice), None);
+        // A member of another cluster does not count towards the majority.
+        let stranger = answer(9, no_leader());
+        assert_eq!(
+            reason_for(&list(), &[answer(1, no_leader()), stranger]),
+            None
+        );
+    }
+
+    #[test]
+    fn one_successful_read_avoids_a_recheck() {
+        let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
+        let mixed = [answer(1, no_leader()), answer(2, read)];
+        assert_eq!(reason_for(&list(), &mixed), None);
+    }
+
+    /// Returns the results of a member that has a quorum.
+    fn telling(member: u64, leader: u64, term: u64, listed: u64) -> EndpointProbes {
+        let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
+        let mut probes = answer(member, read);
+        let header = probes.serializable_read.value().unwrap().header;
+        let status = Status {
+            header,
+            leader: MemberId(leader),
+            raft_term: term,
+            ..Status::default()
+        };
+        let entry = ListedMember {
+            id: MemberId(listed),
+            ..ListedMember::default()
+        };
+        probes.status = Probe::answered(status, Duration::ZERO);
+        probes.member_list = Probe::answered((header, vec![entry]), Duration::ZERO);
+        probes
+    }
+
+    #[test]
+    fn members_that_contradict_each_other_are_asked_once_more() {
+        let first = telling(1, 1, 7, 1);
+        for (second, want) in [
+            (telling(2, 1, 7, 1), None),
+            (telling(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
+            (telling(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
+            (telling(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
+            // A member without a leader is a different finding.
+            (telling(2, 0, 7, 1), None),
+        ] {
+            assert_eq!(reason_for(&list(), &[first.clone(), second]), want);
+        }
+        let cut_off = EndpointProbes {
+            linearizable_read: no_leader(),
+            ..telling(2, 0, 9, 1)
+        };
+        assert_eq!(reason_for(&list(), &[first, cut_off]), None);
+    }
+}

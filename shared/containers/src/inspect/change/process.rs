@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads and replaces a container's whole entrypoint, command and environment.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+
+use super::environment::{container_env, image_env, key};
+use crate::inspect::Source;
+use crate::inspect::json::at;
+use crate::inspect::merge::{requested_env, strings};
+
+/// The settings that start a container's process, including those inherited from its image.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ProcessConfig {
+    /// `Config.Entrypoint`, which may be empty.
+    pub entrypoint: Vec<String>,
+    /// `Config.Cmd`.
+    pub command: Vec<String>,
+    /// `Config.Env`. An entry is `NAME=value`, or a bare name that unsets a variable of the image.
+    pub environment: Vec<String>,
+}
+
+pub fn process_config(source: &Source) -> ProcessConfig {
+    let config = at(&source.container, "Config");
+    let list = |key| strings(at(config, key)).unwrap_or_default();
+    ProcessConfig {
+        entrypoint: list("Entrypoint"),
+        command: list("Cmd"),
+        environment: container_env(source),
+    }
+}
+
+/// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
+/// image's variables that `words` omits are unset.
+pub fn set_process_config(source: &mut Source, words: &ProcessConfig) {
+    let environment = environment(source, &words.environment);
+    let Some(config) = source
+        .container
+        .get_mut("Config")
+        .and_then(Value::as_object_mut)
+    else {
+        return;
+    };
+    set_list(config, "Entrypoint", &words.entrypoint);
+    set_list(config, "Cmd", &words.command);
+    set_list(config, "Env", &environment);
+}
+
+/// Writes a list only if it changed, which preserves the difference between null and empty.
+fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
+    let before = config.get(key).and_then(strings).unwrap_or_default();
+    if before != words {
+        config.insert(key.to_owned(), json!(words));
+    }
+}
+
+/// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
+fn environment(source: &Source, wanted: &[String]) -> Vec<String> {
+    let (before, image) = (container_env(source), image_env(source));
+    let (asked, _) = requested_env(&before, &image);
+    let old: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
+    let new: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
+    let (kept, added): (Vec<&String>, Vec<&String>) =
+        wanted.iter().partition(|entry| old.contains(key(entry)));
+    let still = |entry: &&String| new.contains(key(entry));
+    let of_user = asked.iter().filter(still).count().min(kept.len());
+    let (of_user, inherited) = kept.split_at(of_user);
+    // The engine adds each missing variable of the image unless its bare name is listed.
+    let taken_away = image
+        .iter()
+        .map(|entry| key(entry))
+        .filter(|name| old.contains(name) && !new.contains(name));
+    let mut all: Vec<String> = of_user.iter().copied().cloned().collect();
+    all.extend(added.into_iter().cloned());
+    all.extend(taken_away.map(str::to_owned));
+    all.extend(inherited.iter().copied().cloned());
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inspect::Request;
+
+    fn source() -> Source {
+        Source {
+            container: json!({
+                "Id": "0123456789abcdef", "HostConfig": {},
+                "Config": {
+                    "Image": "i", "Entrypoint": ["/e"], "Cmd": ["a", "b"],
+                    "Env": ["A=1", "B=2", "PATH=/bin", "FORCE=true"]
+                }
+            }),
+            image: Some(json!({
+                "Id": "sha256:1",
+                "Config": { "Entrypoint": ["/e"], "Cmd": ["c"], "Env": ["PATH=/bin", "FORCE=true"] }
+            })),
+            ..Source::default()
+        }
+    }
+
+    #[test]
+    fn the_same_words_change_nothing() {
+        let mut same = source();
+        let words = process_config(&same);
+        set_process_config(&mut same, &words);
+        assert_eq!(same, source());
+    }
+
+    #[test]
+    fn what_the_image_sets_can_be_taken_away_and_the_rest_is_not_pinned() {
+        let mut changed = source();
+        let mut words = process_config(&changed);
+        words.command.push("d".to_owned());
+        words
+            .environment
+            .retain(|entry| !entry.starts_with("FORCE="));
+        words.environment.retain(|entry| entry != "A=1");
+        words.environment.push("C=3".to_owned());
+        set_process_config(&mut changed, &words);
+        let request = Request::from_source(&changed);
+        assert_eq!(request.config["Env"], json!(["B=2", "C=3", "FORCE"]));
+        assert_eq!(request.config["Cmd"], json!(["a", "b", "d"]));
+        assert_eq!(request.config["Entrypoint"], Value::Null, "the image's own");
+    }
+}

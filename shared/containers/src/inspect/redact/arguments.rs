@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tracks which word of a command line holds a secret.
+
+use super::MASK;
+use super::names::is_secret;
+use super::text::mask_user;
+
+/// The short password options of programs that health checks and backups commonly run. Other
+/// programs use the same options differently, as in `docker run -p 80:80`.
+const PASSWORD_OPTIONS: &[(&str, &[&str])] = &[
+    (
+        "-p",
+        &[
+            "cqlsh",
+            "mariadb",
+            "mariadb-admin",
+            "mariadb-check",
+            "mariadb-dump",
+            "mongo",
+            "mongodump",
+            "mongoexport",
+            "mongoimport",
+            "mongorestore",
+            "mongosh",
+            "mongostat",
+            "mongotop",
+            "mysql",
+            "mysqladmin",
+            "mysqlcheck",
+            "mysqldump",
+            "mysqlimport",
+            "mysqlshow",
+            "mysqlslap",
+            "sshpass",
+        ],
+    ),
+    ("-a", &["redis-cli", "valkey-cli"]),
+    (
+        "-P",
+        &["mosquitto_pub", "mosquitto_rr", "mosquitto_sub", "sqlcmd"],
+    ),
+    ("-w", &["ldapadd", "ldapmodify", "ldapsearch", "ldapwhoami"]),
+];
+
+/// What the next word of a command line is expected to hold.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Expected {
+    #[default]
+    Plain,
+    Secret,
+    /// `user:password`, as curl takes it.
+    Login,
+}
+
+/// The state of a scan through a command line.
+#[derive(Default)]
+pub(super) struct ArgumentScanner {
+    pub next: Expected,
+    /// The current program's short password option.
+    short: Option<&'static str>,
+    /// Whether the last word was an option, so that the next may be a value instead of a program.
+    follows_option: bool,
+}
+
+impl ArgumentScanner {
+    /// Advances the scan by one word.
+    pub fn read(&mut self, word: &str) {
+        self.next = if self.short == Some(word) {
+            Expected::Secret
+        } else {
+            expected_after(word)
+        };
+        if !self.follows_option {
+            self.short = short_option(word).or(self.short);
+        }
+        self.follows_option = word.starts_with('-');
+    }
+
+    pub fn end_command(&mut self) {
+        self.short = None;
+        self.follows_option = false;
+    }
+
+    /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
+    pub fn mask_attached(&self, word: &str) -> Option<String> {
+        let password = self.short.filter(|short| word.len() > short.len());
+        if let Some(short) = password.filter(|short| word.starts_with(short)) {
+            return Some(format!("{short}{MASK}"));
+        }
+        let login = word.strip_prefix("-u")?;
+        let (name, password) = login.split_once(':')?;
+        let is_name = name
+            .chars()
+            .all(|c| c.is_alphanumeric() || "-_.@".contains(c));
+        // Exclude options that hold a URL, and whole command lines.
+        (is_name && !password.starts_with("//") && !password.contains(char::is_whitespace))
+            .then(|| format!("-u{}", mask_user(login)))
+    }
+}
+
+/// The option that holds a password for this program.
+fn short_option(word: &str) -> Option<&'static str> {
+    let (folder, program) = word.rsplit_once('/').unwrap_or(("bin", word));
+    let known = |(_, programs): &&(_, &[&str])| programs.contains(&program);
+    let (option, _) = PASSWORD_OPTIONS.iter().find(known)?;
+    // `/var/lib/mysql` is not a program.
+    folder.ends_with("bin").then_some(option)
+}
+
+/// Returns what the word after `word` is expected to hold.
+pub(super) fn expected_after(word: &str) -> Expected {
+    match word {
+        "-U" | "--user" | "--proxy-user" => Expected::Login,
+        _ if is_cluster_with_u(word) => Expected::Login,
+        _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => Expected::Secret,
+        _ => Expected::Plain,
+    }
+}
+
+/// Matches `-u` and combined short options such as `-fsSu`.
+fn is_cluster_with_u(word: &str) -> bool {
+    let letters = word
+        .strip_prefix('-')
+        .and_then(|rest| rest.strip_suffix('u'));
+    letters.is_some_and(|letters| letters.bytes().all(|b| b.is_ascii_alphabetic()))
+}

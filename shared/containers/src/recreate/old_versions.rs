@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The old containers that earlier runs kept.
+
+use base::error::ShownError;
+use docker_client::{Engine, EngineError};
+use serde_json::Value;
+
+use super::names::parse_kept;
+use super::recover::ran_since;
+
+/// Returns the names of the old versions of `containers` that are safe to remove.
+pub async fn removable(
+    engine: &Engine,
+    containers: &[String],
+    warn: &dyn Fn(&str),
+) -> Result<Vec<String>, ShownError> {
+    let list = engine.all_containers().await?;
+    let mut kept: Vec<(String, String)> = Vec::new();
+    let mine = list.iter().filter_map(parse_old_version);
+    for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {
+        if ran_since(&engine.inspect_container(&name).await?, &time) {
+            warn(&format!(
+                "\"{name}\" was started again after it was replaced, so it is kept; remove it \
+                 with `docker rm {name}`"
+            ));
+        } else {
+            kept.push((name, of));
+        }
+    }
+    kept.sort();
+    for (name, of) in &kept {
+        refuse_last_version(engine, name, of).await?;
+    }
+    Ok(kept.into_iter().map(|(name, _)| name).collect())
+}
+
+/// Returns the current name, original name and timestamp of a stopped container that a run kept.
+/// Skips aliases from links, which contain a slash and can appear anywhere among the names.
+fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
+    let state = container.get("State").and_then(Value::as_str);
+    if matches!(state, Some("running" | "paused" | "restarting")) {
+        return None;
+    }
+    let names = container.get("Names")?.as_array()?;
+    names.iter().filter_map(Value::as_str).find_map(|name| {
+        let name = name.trim_start_matches('/');
+        let (of, time) = parse_kept(name).filter(|_| !name.contains('/'))?;
+        Some((name.to_owned(), of, time))
+    })
+}
+
+/// Refuses to remove an old version that is the only remaining record of a container's settings.
+async fn refuse_last_version(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
+    match engine.inspect_named(of).await {
+        Ok(_) => Ok(()),
+        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
+            "there is no container \"{of}\", and \"{kept}\" is its last copy"
+        ))
+        .hinted(format!(
+            "restore it with `docker rename {kept} {of}`, or remove it with `docker rm {kept}`"
+        ))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_kept_one_is_found_by_any_of_its_names() {
+        let kept = "/web-before-20261122T100000Z";
+        let found = |names, state| parse_old_version(&json!({ "Names": names, "State": state }));
+        let own = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
+        let own = Some(own.into());
+        assert_eq!(found(json!(["/app/db", kept]), "exited"), own);
+        for state in ["running", "paused", "restarting"] {
+            assert_eq!(found(json!([kept]), state), None);
+        }
+        assert_eq!(
+            found(json!(["/app/web-before-20261122T100000Z"]), "exited"),
+            None
+        );
+    }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! etcd in pods that an operator or a StatefulSet manages.
+
+use super::{MemberProcedures, Procedures, Repair};
+use crate::model::Remedy;
+
+pub(super) struct Operator;
+
+impl Procedures for Operator {
+    fn member_procedures(&self) -> Option<&dyn MemberProcedures> {
+        Some(self)
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new("follow its disaster recovery procedure", []))
+    }
+}
+
+impl MemberProcedures for Operator {
+    fn replace_member(&self, _: &Repair<'_>) -> Remedy {
+        let text = "Take a backup, and replace the member as the documentation of its operator or chart \
+                    describes. Do not just delete its volume claim: that destroys the data, and in a \
+                    plain StatefulSet the member cannot rejoin. There, remove the member, set its \
+                    data aside, add it again, and start it with --initial-cluster-state=existing.";
+        Remedy::new(text, [])
+    }
+
+    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+        Remedy::new(
+            "Change the number of replicas as its documentation describes.",
+            [],
+        )
+    }
+}

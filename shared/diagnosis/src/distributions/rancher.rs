@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! RKE2 and k3s, which share the code that runs etcd.
+
+pub mod reset;
+
+use base::shell::quote;
+
+use super::{Procedures, Vacancy};
+
+use crate::model::Remedy;
+use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
+use crate::script::bracketed;
+use crate::view::ClusterView;
+
+pub(super) struct Rancher {
+    name: &'static str,
+    program: &'static str,
+    unit: &'static str,
+    join_port: u16,
+    token: &'static str,
+}
+
+pub(super) const RKE2: Rancher = Rancher {
+    name: "RKE2",
+    program: "rke2",
+    unit: "rke2-server",
+    join_port: 9345,
+    token: "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted",
+};
+pub(super) const K3S: Rancher = Rancher {
+    name: "k3s",
+    program: "k3s",
+    unit: "k3s",
+    join_port: 6443,
+    token: "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted",
+};
+
+impl Procedures for Rancher {
+    fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {
+        member.rsplit_once('-').map(|(node, _)| node)
+    }
+
+    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        vacancy.after_deleting_node([format!(
+            "Install {} on the new machine with the same settings and token as the others and with \
+                 `server: https://{}:{}`, and start it.",
+            self.name,
+            vacancy.peer_address(),
+            self.join_port
+        )])
+    }
+
+    fn raise_quota(&self, bytes: u64) -> String {
+        format!(
+            "add `quota-backend-bytes={bytes}` to `etcd-arg` in the server's config.yaml and restart the service"
+        )
+    }
+
+    fn backup_also_needs(&self) -> &'static str {
+        self.token
+    }
+
+    /// RKE2 has one in its etcd pod.
+    fn etcdctl_note(&self) -> Option<&'static str> {
+        (self.program == K3S.program)
+            .then_some(" k3s does not include etcdctl, so first install it where the command runs.")
+    }
+
+    /// The renewal follows docs/cli/certificate.md in k3s-io/docs, and docs/security/certificates.md in
+    /// rancher/rke2-docs.
+    fn caveat(&self) -> Option<String> {
+        Some(format!("\nWe have not run these steps on {}.", self.name))
+    }
+
+    fn recovery(&self) -> Option<Remedy> {
+        Some(Remedy::new("follow these steps", []))
+    }
+
+    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+        let Self { program, unit, .. } = *self;
+        // Without a quorum, the first server would wait for the others forever.
+        let (restart, order) = match view.quorum_holds() {
+            true => ("restart", "one at a time"),
+            false => ("restart --no-block", "all together"),
+        };
+        let systemctl = |verb: &str, (member, _): &Due<'_, '_>| {
+            let unit = member
+                .host()
+                .and_then(|host| host.unit.as_deref())
+                .unwrap_or(unit);
+            let command = format!("systemctl {verb} {}", quote(unit));
+            view.commands().on_member(member.seen, &command)
+        };
+        let mut commands: Vec<_> = due.iter().map(|it| systemctl(restart, it)).collect();
+        if !view.quorum_holds() {
+            // This waits for the pending start, during which the server writes its kubeconfig.
+            commands.extend(due.first().map(|it| systemctl("start", it)));
+        }
+        let first = due.first().map(|(member, _)| *member);
+        let address = first.and_then(|first| crate::view::host(first.endpoint()));
+        let copy = format!(
+            "sed {} /etc/rancher/{program}/{program}.yaml",
+            quote(&format!(
+                "s/127.0.0.1/{}/",
+                bracketed(address.unwrap_or("127.0.0.1"))
+            ))
+        );
+        commands.extend(view.save_kubeconfig(due, &copy));
+        let mut text = format!(
+            "A server renews its certificates when it starts, so restart the servers {order}. \
+                 {NEW_KUBECONFIG}"
+        );
+        if has_ca(due) {
+            text += &format!(
+                " A restart does not renew the CA. First prepare new CA files as the documentation of \
+                 {} describes, and load them with `{program} certificate rotate-ca --path DIRECTORY`.",
+                self.name
+            );
+        }
+        text.extend(self.caveat());
+        Remedy::new(text, commands)
+    }
+}

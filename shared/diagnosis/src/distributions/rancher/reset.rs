@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps that recover an RKE2 or k3s cluster with `--cluster-reset`.
+//!
+//! A server that starts with neither data nor a `server` setting creates a new, empty cluster. Each
+//! server is therefore pointed at the reset one before its data is moved.
+
+use base::shell::{join, quote};
+
+use crate::model::Distribution;
+use crate::recovery::Candidate;
+use crate::script::{bash, chain, indented, step};
+
+pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \
+    configuration, so do not reset the cluster by hand. Copy every data directory, then restore an \
+    etcd snapshot from the cluster's page in Rancher. Writes made after that snapshot are lost";
+
+/// The file that a replacement also uses for its join. It sorts after the usual configuration files.
+pub const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
+pub const DATA: &str = "server/db/etcd";
+pub const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
+
+/// What was read on the node of one server.
+pub struct Server {
+    /// The name of its member.
+    pub name: String,
+    /// The host of its peer URL.
+    pub host: String,
+    /// The URL at which other servers join it.
+    pub url: String,
+    pub unit: String,
+    /// `data-dir`, with a trailing slash.
+    pub data_directory: String,
+    pub drop_in_directory: String,
+    /// `etcd-snapshot-dir`, if it is set.
+    pub snapshot_directory: Option<String>,
+    /// The `server` setting and its origin, if it overrides the join file.
+    pub fixed_server: Option<(String, String)>,
+    pub reset_command: Vec<String>,
+    /// The settings that `reset_command` omits, because they can hold credentials.
+    pub omitted: Vec<String>,
+    pub has_token: bool,
+    pub has_data: bool,
+    pub has_manifest: bool,
+    pub is_provisioned_by_rancher: bool,
+    /// The time in the names of moved files.
+    pub stamp: String,
+}
+
+impl Server {
+    fn path(&self, relative: &str) -> String {
+        format!("{}{relative}", self.data_directory)
+    }
+
+    fn step(&self, action: &str, commands: &[String]) -> String {
+        let commands = indented(&chain(commands.iter().cloned()), 7);
+        format!(
+            "On {} ({}), {action}:\n     $ {commands}",
+            self.host, self.name
+        )
+    }
+
+    fn systemctl(&self, verb: &str) -> String {
+        sudo(&["systemctl", verb, &self.unit])
+    }
+
+    fn aside(&self, relative: &str) -> String {
+        format!("{}.before-{}", self.path(relative), self.stamp)
+    }
+
+    fn reset_step(&self) -> String {
+        let mut action = "copy the data and reset the cluster".to_owned();
+        if !self.omitted.is_empty() {
+            action += &format!(
+                ". The reset command omits {}, which can hold credentials",
+                self.omitted.join(", ")
+            );
+        }
+        let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
+        let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.aside(DATA)]);
+        // This fails on a second run, which would overwrite the copy with the reset data.
+        let reserve = sudo(&["mkdir", &self.aside(DATA)]);
+        self.step(
+            &action,
+            &[reserve, copy, sudo(&words), self.systemctl("start")],
+        )
+    }
+
+    /// `recovered` are the servers that are in the new cluster by now.
+    fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
+        let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
+        let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
+        let action = match self.fixed_server.as_ref() {
+            Some((value, source)) if !leads_to_recovered(value) => format!(
+                "first change `server` in {source} to {url} and run `sudo systemctl \
+                 daemon-reload`. Then join the cluster"
+            ),
+            _ => "join the cluster".to_owned(),
+        };
+        let mut lines = vec![format!("server: {}", yaml_string(url))];
+        let mut commands = Vec::new();
+        if !self.has_token {
+            let token = self.path("server/token");
+            commands.push(sudo(&["test", "-s", &token]));
+            lines.push(format!("token-file: {}", yaml_string(&token)));
+        }
+        commands.push(sudo(&["mkdir", "-p", &self.drop_in_directory]));
+        let new = format!("{file}.new");
+        commands.push(format!(
+            "printf '%s\\n' {} | sudo tee {}",
+            join(lines.iter().map(String::as_str)),
+            quote(&new)
+        ));
+        commands.push(sudo(&["mv", &new, &file]));
+        if self.has_data {
+            commands.push(sudo(&["mv", "-T", &self.path(DATA), &self.aside(DATA)]));
+        }
+        // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
+        if self.has_manifest {
+            let kept = self.aside("agent/etcd.yaml");
+            commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &kept]));
+        }
+        // The start succeeds once the server has joined. Until then, each restart needs the file.
+        commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);
+        self.step(&action, &commands)
+    }
+}
+
+fn sudo(words: &[&str]) -> String {
+    format!("sudo {}", join(words.iter().copied()))
+}
+
+/// The commands for each node. `None` if the settings of the member `best` could not be read.
+pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
+    let first = *servers.iter().find(|server| server.name == best)?;
+    let url = first.url.clone();
+    let unread = members.iter().map(|member| member.name.as_str());
+    let unread = unread.filter(|name| servers.iter().all(|server| server.name != *name));
+    let unread = unread.collect::<Vec<_>>().join(", ");
+
+    let mut steps = vec!["Run the steps in order, and stop if one fails.".to_owned()];
+    if !unread.is_empty() {
+        steps.push(format!(
+            "The settings of {unread} could not be read. Make sure that the server is stopped \
+             there, and that it stays stopped until the last step."
+        ));
+    }
+    let stop = |server: &&Server| server.step("stop the server", &[server.systemctl("stop")]);
+    steps.extend(servers.iter().map(stop));
+    steps.push(first.reset_step());
+    // A flag usually names the first server of the old cluster, so that server has to join earlier.
+    let mut others = servers.to_vec();
+    others.retain(|server| server.name != best);
+    others.sort_by_key(|server| server.fixed_server.is_some());
+    let mut recovered = vec![first];
+    for server in others {
+        steps.push(server.join_step(&url, &recovered));
+        recovered.push(server);
+    }
+    if !unread.is_empty() {
+        steps.push(join_by_hand(&unread, &url));
+    }
+    Some(steps)
+}
+
+/// The procedure for nodes whose settings are unknown. `flags` are added to the reset.
+pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
+    let program = distribution.name().to_lowercase();
+    vec![
+        "If a node has `config.yaml.d/50-rancher.yaml`, restore a snapshot in Rancher instead."
+            .to_owned(),
+        format!("Stop {program} on every server."),
+        format!(
+            "On one server, run `{program} server --cluster-reset --server={flags}` as root, with \
+             the other flags and variables of its unit. Then start the unit."
+        ),
+        join_by_hand("the other servers", "the URL of the reset server"),
+    ]
+}
+
+/// Returns the steps that restore the snapshot at `path` on a server.
+pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
+    // Some releases double the absolute path of a compressed snapshot (k3s-io/k3s#14526).
+    let unpacked = path
+        .strip_suffix(".zip")
+        .map(|stem| quote(&format!("{stem}.unpacked")));
+    let path = quote(path);
+    // If S3 is configured, the server would look for the file there.
+    let flags = format!(
+        " --etcd-s3=false --cluster-reset-restore-path={}",
+        unpacked.as_ref().unwrap_or(&path)
+    );
+    let mut steps = general_steps(distribution, &flags);
+    if let Some(file) = unpacked {
+        let unpack = bash(&[format!(
+            "umask 077; unzip -p {path} > {file}.part; mv {file}.part {file}"
+        )]);
+        steps.insert(
+            1,
+            step(
+                "Unpack the snapshot on the server that will restore it:",
+                [format!("sudo {unpack}")],
+            ),
+        );
+    }
+    steps
+}
+
+fn join_by_hand(names: &str, url: &str) -> String {
+    format!(
+        "Join {names}, one server at a time. First set `server` to {url} and configure the token, \
+         because a server without `server` creates a new, empty cluster. Then rename `{DATA}` in \
+         its data directory and start the unit."
+    )
+}
+
+fn yaml_string(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+}

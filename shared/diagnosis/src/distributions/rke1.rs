@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
+
+use super::{Procedures, Vacancy};
+use crate::model::Remedy;
+use crate::procedures::{Due, has_ca};
+use crate::script::{chain, step};
+use crate::view::{ClusterView, MemberView, Move, labels};
+
+pub(super) struct Rke1;
+
+impl Procedures for Rke1 {
+    fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {
+        member.strip_prefix("etcd-")
+    }
+
+    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        // RKE identifies a host by its address, so one run adds no member at a reused address.
+        let steps = [
+            "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
+             /var/lib/etcd, including any data that was set aside there. Run:",
+            "Add the new machine to cluster.yml. It must have no etcd data. Run:",
+        ];
+        let steps = steps
+            .into_iter()
+            .skip(usize::from(vacancy.old_node.is_none()));
+        vacancy.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))
+    }
+
+    fn raise_quota(&self, bytes: u64) -> String {
+        format!(
+            "set `services.etcd.extra_args.quota-backend-bytes: {bytes}` in cluster.yml and run `rke up`"
+        )
+    }
+
+    fn backup_also_needs(&self) -> &'static str {
+        "cluster.yml and cluster.rkestate, which has the certificates and the encryption configuration"
+    }
+
+    fn renew_certificates<'a>(&self, _: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+        let text = "Run the first command in the directory that has cluster.yml and cluster.rkestate. \
+                 It restarts the components and writes a new kube_config_cluster.yml.";
+        let command = match has_ca(due) {
+            true => "rke cert rotate --rotate-ca",
+            false => "rke cert rotate",
+        };
+        Remedy::new(text, [command.to_owned()])
+    }
+
+    /// RKE treats a changed address as one host removed and another added. It cannot clean the old
+    /// address, so the new member would start on the removed member's data.
+    fn change_address(
+        &self,
+        view: &ClusterView<'_>,
+        moves: &[(&MemberView<'_>, Move)],
+    ) -> Option<Remedy> {
+        let warning =
+            "Do not just change the address in cluster.yml, because that breaks the member.";
+        let moved = moves.iter().map(|(member, _)| *member);
+        let staying = view.voters().filter(|it| {
+            it.health.is_healthy() && moved.clone().all(|other| other.id() != it.id())
+        });
+        if staying.count() < view.quorum.quorum {
+            let text = format!(
+                "{warning} The other members have no quorum, so RKE can use the new addresses only \
+                 by restoring a snapshot, which loses the writes made after it."
+            );
+            return Some(Remedy::new(text, []));
+        }
+        let text = format!(
+            "{warning} To keep the new address, run these commands, which take a backup and set the \
+             data of {} aside. Next, remove each moved node from cluster.yml and run `rke up`. Then \
+             add it with its new address, and run `rke up` a second time.",
+            labels(moved.clone())
+        );
+        // RKE deletes /var/lib/etcd on a removed host that it can still reach.
+        let set_aside = [
+            "docker stop etcd".to_owned(),
+            format!(
+                "mv -T /var/lib/etcd/member /var/lib/etcd-member{}",
+                view.backup_suffix()
+            ),
+        ];
+        let mut commands = vec![view.commands().snapshot_command()];
+        commands.extend(moved.map(|member| view.script(member, &set_aside)));
+        Some(Remedy::new(text, [chain(commands)]))
+    }
+}

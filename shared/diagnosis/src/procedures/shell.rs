@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The parts that the scripts have in common.
+
+use base::shell::quote;
+
+use crate::script::bash;
+use crate::view::{ClusterView, MemberView};
+
+impl ClusterView<'_> {
+    /// The suffix of the copies that these commands keep.
+    pub(crate) fn backup_suffix(&self) -> String {
+        format!(".before-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
+    }
+
+    /// The suffix of a file that has not been verified yet.
+    pub(crate) fn temporary_suffix(&self) -> String {
+        format!(".new-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
+    }
+
+    /// Runs commands as root on a member's machine, and stops at the first that fails.
+    pub(crate) fn script(&self, member: &MemberView<'_>, commands: &[String]) -> String {
+        self.commands().on_member(member.seen, &bash(commands))
+    }
+
+    /// Returns a script line that copies `path`. A second run keeps the copy from the first.
+    pub(crate) fn keep_copy(&self, path: &str) -> String {
+        let copy = quote(&format!("{path}{}", self.backup_suffix()));
+        format!("test -e {copy} || cp -aH {} {copy}", quote(path))
+    }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Every procedure of a distribution, for the snapshots and the evidence test.
+
+use super::nodes::{DAMAGE, all_expired, expire, host, on_nodes, set_addresses, stopped};
+use super::{at, crash_loop, findings, listed, silence};
+use crate::blockers::quorum::RESTORE_STEPS;
+use crate::blockers::{Candidate, cluster_api_refusal};
+use crate::commands::Commands;
+use crate::distributions::rancher::reset::restore_steps;
+use crate::model::{
+    CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
+    ProbeErrorKind, Refusal, RefusalId, Remedy,
+};
+use crate::view::{ClusterView, Target};
+
+/// `None` stands for etcd without a known distribution.
+pub fn distributions() -> impl Iterator<Item = Option<Distribution>> {
+    use Distribution::{
+        Canonical, Etcdadm, K0s, K3s, Kops, Kubeadm, Kubespray, OpenShift, Operator, Rke1, Rke2,
+        Talos,
+    };
+    let all = [
+        Canonical, Etcdadm, K0s, K3s, Kops, Kubeadm, Kubespray, OpenShift, Operator, Rke1, Rke2,
+        Talos,
+    ];
+    all.into_iter().map(Some).chain([None])
+}
+
+/// Returns the advice for each situation, with the situation's name.
+pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
+    let with = |change: fn(&mut Observation)| {
+        let mut observation = on_nodes(3, distribution);
+        change(&mut observation);
+        observation
+    };
+    let advice = |observation| findings(observation).remove(0).remedy;
+    let text = |text: String| Remedy::new(text, []);
+
+    let damaged = with(|it| crash_loop(at(it, 2), &[DAMAGE]));
+    let gone = with(|it| {
+        silence(at(it, 2), ProbeErrorKind::NoRoute);
+        at(it, 2).process = None;
+    });
+    let removed = with(|it| drop(it.members.remove(1)));
+    let removed = Candidate::new(
+        ClusterView::new(&removed),
+        Target::of(Some(&listed(2)), None),
+    );
+    let old_ca = with(|it| {
+        host(it, 2).certificates[0].role = CertificateRole::Ca;
+        "/pki/ca.crt".clone_into(&mut host(it, 2).certificates[0].path);
+        "CN=kube-ca".clone_into(&mut host(it, 2).certificates[0].facts.subject);
+        expire(it, 2, 3);
+    });
+    let moved = with(|it| {
+        set_addresses(it, 2, &["192.168.0.2"]);
+        silence(at(it, 2), ProbeErrorKind::NoRoute);
+    });
+    let full = with(|it| {
+        if let Probe::Answered { value, .. } = &mut at(it, 2).status {
+            value.db_size_bytes = 2 << 30;
+        }
+    });
+    let mut all = vec![
+        ("damaged member", advice(damaged)),
+        ("lost machine", advice(gone)),
+        (
+            "after a removal",
+            text(removed.steps_after_removal("n2").join("\n")),
+        ),
+        ("expired certificates", advice(all_expired(distribution))),
+        ("expiring CA", advice(old_ca)),
+        ("changed address", advice(moved)),
+        (
+            "quota",
+            refused(ClusterView::new(&full).over_quota(None, &[]).unwrap()),
+        ),
+    ];
+    if distribution == Some(Distribution::Kubespray) {
+        all.push((
+            "after the removal of a member without a Node",
+            text(removed.steps_after_removal("etcd-n2").join("\n")),
+        ));
+    }
+    let procedures = full.procedures();
+    all.push(("backup", text(procedures.backup_also_needs().to_owned())));
+    if let Some((distribution, own)) = distribution.zip(procedures.recovery()) {
+        let mut refusal = Refusal::new(RefusalId::NotOursToChange, "", own.text).with(own.commands);
+        if distribution.joins_itself() {
+            refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
+        }
+        all.push(("recovery", refused(refusal)));
+    }
+    if distribution == Some(Distribution::Kubeadm) {
+        all.push(("Cluster API", refused(cluster_api_refusal(None))));
+        let mismatch = stopped(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs));
+        all.push(("cgroup driver", advice(mismatch)));
+    }
+    all
+}
+
+fn refused(refusal: Refusal) -> Remedy {
+    let mut text = [std::slice::from_ref(&refusal.remedy), &refusal.steps]
+        .concat()
+        .join("\n");
+    text.extend(refusal.caveat());
+    Remedy::new(text, refusal.commands)
+}
+
+/// Returns the general remedy of every rule and log signature, with its id.
+pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
+    let mut all = Vec::from_iter(
+        crate::rules::catalogue().map(|(_, rule)| (rule.id, Remedy::new(rule.remedy, []))),
+    );
+    all.push(("quorum-lost", Remedy::new(RESTORE_STEPS.join(" "), [])));
+    for signature in etcd_logs::catalogue().unwrap().signatures() {
+        let texts = signature.rancher_remedy.iter().chain([&signature.remedy]);
+        all.extend(texts.map(|text| {
+            (
+                signature.id.as_str(),
+                Remedy::new(text, signature.command.clone()),
+            )
+        }));
+    }
+    all
+}
+
+/// Returns the commands that findings print to inspect, back up, start and unpause a member.
+pub fn about_process(observation: &Observation, member: &MemberObservation) -> Vec<String> {
+    let (run, process) = (Commands(observation), member.process.as_ref().unwrap());
+    let mut all = vec![run.log_command(process), run.inspect_command(process)];
+    all.extend(run.backup(member));
+    all.extend(run.start_command(process));
+    all.extend(run.unpause_command(process));
+    if process.kind == crate::model::ProcessKind::DockerContainer {
+        all.push(run.restart_always_command(process));
+    }
+    all
+}

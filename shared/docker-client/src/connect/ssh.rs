@@ -1,0 +1,284 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The ssh transport. Like the docker CLI, it runs `docker system dial-stdio` on the remote host.
+//! All connections to an engine share one ssh session.
+
+#[cfg(unix)]
+pub(super) use on_unix::Ssh;
+#[cfg(not(unix))]
+pub(super) use unsupported::Ssh;
+
+#[cfg(unix)]
+mod on_unix {
+    use std::io;
+    use std::num::NonZeroUsize;
+    use std::pin::Pin;
+    use std::sync::Arc;
+    use std::task::{Context, Poll};
+    use std::time::Duration;
+
+    use openssh::{
+        Child, ChildStdin, ChildStdout, ControlPersist, KnownHosts, Session, SessionBuilder, Stdio,
+    };
+    use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+    use tokio::sync::Mutex;
+
+    use crate::EngineError;
+    use crate::connect::stream::Stream;
+
+    /// An ssh control master that outlives this process, as after SIGKILL, exits after this time.
+    const MASTER_IDLE_SECONDS: usize = 600;
+    /// The control master exits after three missed keepalives, so the next call logs in again
+    /// instead of waiting for a TCP timeout.
+    const ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+
+    pub(in crate::connect) struct Ssh {
+        user: Option<String>,
+        host: String,
+        port: Option<u16>,
+        path: Option<String>,
+        connect_timeout: Duration,
+        session: Mutex<Option<Arc<Session>>>,
+    }
+
+    impl Ssh {
+        pub(in crate::connect) fn new(
+            user: Option<&str>,
+            host: &str,
+            port: Option<u16>,
+            path: Option<&str>,
+            connect_timeout: Duration,
+        ) -> Self {
+            Self {
+                user: user.map(str::to_owned),
+                host: host.to_owned(),
+                port,
+                path: path.map(str::to_owned),
+                connect_timeout,
+                session: Mutex::new(None),
+            }
+        }
+
+        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
+            let session = self.session(name).await?;
+            let mut command = session.arc_command("docker");
+            if let Some(path) = &self.path {
+                command.arg("--host").arg(format!("unix://{path}"));
+            }
+            command.args(["system", "dial-stdio"]);
+            command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped());
+            let mut child = command
+                .spawn()
+                .await
+                .map_err(|error| failed(name, &error))?;
+            let (Some(stdin), Some(stdout), Some(stderr)) = (
+                child.stdin().take(),
+                child.stdout().take(),
+                child.stderr().take(),
+            ) else {
+                return Err(EngineError::Ssh {
+                    host: name.to_owned(),
+                    stderr: "cannot open pipes to ssh".to_owned(),
+                });
+            };
+            let stderr_text = tokio::spawn(async move {
+                let mut text = String::new();
+                let _ = stderr.take(4096).read_to_string(&mut text).await;
+                text
+            });
+            let mut remote = DialStdio {
+                stdin,
+                stdout,
+                _child: child,
+            };
+            let answer = ping(&mut remote).await.unwrap_or_default();
+            if answer.starts_with(b"HTTP/") && answer.ends_with(END_OF_HEADERS) {
+                return Ok(Stream::new(remote));
+            }
+            let message = if answer.is_empty() {
+                stderr_text.await.unwrap_or_default()
+            } else {
+                // Such output usually comes from a shell's start-up file.
+                let text = String::from_utf8_lossy(&answer);
+                let line = text.lines().next().unwrap_or_default();
+                format!("the remote shell printed unexpected output: {line}")
+            };
+            Err(EngineError::Ssh {
+                host: name.to_owned(),
+                stderr: one_line(&message),
+            })
+        }
+
+        async fn session(&self, name: &str) -> Result<Arc<Session>, EngineError> {
+            let mut slot = self.session.lock().await;
+            if let Some(session) = slot.as_ref()
+                && session.check().await.is_ok()
+            {
+                return Ok(Arc::clone(session));
+            }
+            let mut builder = SessionBuilder::default();
+            // As with the docker CLI, the user must accept an unknown host key.
+            builder
+                .known_hosts_check(KnownHosts::Strict)
+                // ssh takes whole seconds, and zero would disable the timeout.
+                .connect_timeout(self.connect_timeout.max(Duration::from_secs(1)))
+                .server_alive_interval(ALIVE_INTERVAL);
+            if let Some(idle) = NonZeroUsize::new(MASTER_IDLE_SECONDS) {
+                builder.control_persist(ControlPersist::IdleFor(idle));
+            }
+            if let Some(user) = &self.user {
+                builder.user(user.clone());
+            }
+            if let Some(port) = self.port {
+                builder.port(port);
+            }
+            let directory = builder
+                .launch_master(&self.host)
+                .await
+                .map_err(|error| failed(name, &error))?;
+            let session = Arc::new(Session::new_process_mux(directory));
+            *slot = Some(Arc::clone(&session));
+            Ok(session)
+        }
+    }
+
+    fn failed(name: &str, error: &openssh::Error) -> EngineError {
+        use std::error::Error as _;
+        let text = error
+            .source()
+            .map_or_else(|| error.to_string(), ToString::to_string);
+        EngineError::Ssh {
+            host: name.to_owned(),
+            stderr: one_line(&text),
+        }
+    }
+
+    /// Joins the error output of ssh and docker into one line.
+    fn one_line(text: &str) -> String {
+        let lines: Vec<&str> = text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty())
+            .collect();
+        if lines.is_empty() {
+            "ssh failed without an error message".to_owned()
+        } else {
+            lines.join("; ")
+        }
+    }
+
+    /// A HEAD response never has a body, so it ends with its headers.
+    const END_OF_HEADERS: &[u8] = b"\r\n\r\n";
+    const MAX_HEADER_BYTES: usize = 16 * 1024;
+
+    /// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a
+    /// busy node, and that time must count towards the connection timeout instead of the first
+    /// call.
+    async fn ping(remote: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
+        remote
+            .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
+            .await?;
+        remote.flush().await?;
+        let mut answer = Vec::new();
+        while !answer.ends_with(END_OF_HEADERS) && answer.len() < MAX_HEADER_BYTES {
+            if remote.read_buf(&mut answer).await? == 0 {
+                break;
+            }
+        }
+        Ok(answer)
+    }
+
+    /// The remote command's stdin and stdout as one stream.
+    struct DialStdio {
+        stdin: ChildStdin,
+        stdout: ChildStdout,
+        _child: Child<Arc<Session>>,
+    }
+
+    impl AsyncRead for DialStdio {
+        fn poll_read(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stdout).poll_read(cx, buf)
+        }
+    }
+
+    impl AsyncWrite for DialStdio {
+        fn poll_write(
+            mut self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            buf: &[u8],
+        ) -> Poll<io::Result<usize>> {
+            Pin::new(&mut self.stdin).poll_write(cx, buf)
+        }
+
+        fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stdin).poll_flush(cx)
+        }
+
+        fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.stdin).poll_shutdown(cx)
+        }
+    }
+
+    #[cfg(test)]
+    mod tests {
+        use super::*;
+
+        #[tokio::test]
+        async fn the_first_sign_of_life_takes_nothing_of_the_first_call() {
+            let (mut near, mut far) = tokio::io::duplex(64);
+            let engine = async {
+                let mut asked = Vec::new();
+                while !asked.ends_with(END_OF_HEADERS) {
+                    far.read_buf(&mut asked).await.unwrap();
+                }
+                assert!(asked.starts_with(b"HEAD /_ping "));
+                far.write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
+                    .await
+                    .unwrap();
+                far
+            };
+            let (answer, mut far) = tokio::join!(ping(&mut near), engine);
+            assert!(answer.unwrap().ends_with(b"Server: x\r\n\r\n"));
+            far.write_all(b"next").await.unwrap();
+            let mut next = [0; 4];
+            near.read_exact(&mut next).await.unwrap();
+            assert_eq!(&next, b"next");
+            drop(far);
+            assert!(ping(&mut near).await.is_err());
+        }
+    }
+}
+
+#[cfg(not(unix))]
+mod unsupported {
+    use crate::EngineError;
+    use crate::connect::stream::Stream;
+
+    pub(in crate::connect) struct Ssh;
+
+    impl Ssh {
+        pub(in crate::connect) fn new(
+            _user: Option<&str>,
+            _host: &str,
+            _port: Option<u16>,
+            _path: Option<&str>,
+            _allowed: std::time::Duration,
+        ) -> Self {
+            Self
+        }
+
+        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
+            Err(EngineError::Unsupported {
+                host: name.to_owned(),
+                why: "ssh connections require a Unix system; use tcp with TLS",
+            })
+        }
+    }
+}

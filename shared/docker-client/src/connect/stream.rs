@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use hyper::rt::ReadBufCursor;
+use hyper_util::client::legacy::connect::{Connected, Connection};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::EngineError;
+
+/// The byte stream that every transport provides.
+pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
+
+/// Adapts a transport's stream to hyper's I/O traits.
+pub(crate) struct Stream(TokioIo<Box<dyn TunnelStream>>);
+
+impl Stream {
+    pub(super) fn new(bytes: impl TunnelStream + 'static) -> Self {
+        Self(TokioIo::new(Box::new(bytes)))
+    }
+}
+
+impl Connection for Stream {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+impl hyper::rt::Read for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: ReadBufCursor<'_>,
+    ) -> Poll<std::io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buf)
+    }
+}
+
+impl hyper::rt::Write for Stream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<std::io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+/// Classifies an I/O error from a connection attempt.
+pub(super) fn connect_error(name: &str, error: &std::io::Error) -> EngineError {
+    use std::io::ErrorKind;
+    let host = name.to_owned();
+    match error.kind() {
+        ErrorKind::NotFound => EngineError::SocketMissing { host },
+        ErrorKind::PermissionDenied => EngineError::PermissionDenied { host },
+        ErrorKind::ConnectionRefused => EngineError::Refused { host },
+        _ => EngineError::Connection {
+            host,
+            why: error.to_string(),
+        },
+    }
+}

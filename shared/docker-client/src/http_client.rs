@@ -1,0 +1,293 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use bollard::BollardRequest;
+use bytes::Bytes;
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use serde_json::Value;
+
+use super::connect::{Connector, TransportError};
+use super::{ApiVersion, Endpoint, EngineError, Reply};
+
+/// Far above any real response: 500 containers with long environments take a few MB.
+const JSON_LIMIT_BYTES: u64 = 256 << 20;
+
+/// An HTTP/1 client with a connection pool.
+#[derive(Clone)]
+pub(super) struct Http {
+    connector: Connector,
+    client: Client<Connector, bollard_body::Body>,
+}
+
+/// Repeats bollard's request body type, which bollard does not export.
+mod bollard_body {
+    pub(super) type Body = http_body_util::Either<http_body_util::Full<bytes::Bytes>, BoxedStream>;
+    pub(super) type BoxedStream = http_body_util::StreamBody<
+        std::pin::Pin<
+            Box<
+                dyn futures_util::Stream<
+                        Item = Result<hyper::body::Frame<bytes::Bytes>, std::io::Error>,
+                    > + Send,
+            >,
+        >,
+    >;
+}
+
+impl Http {
+    pub(super) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
+        Connector::new(endpoint, connect_timeout).map(Self::over)
+    }
+
+    pub(super) fn over(connector: Connector) -> Self {
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(Duration::from_secs(20))
+            .build(connector.clone());
+        Self { connector, client }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.connector.name()
+    }
+
+    pub(super) fn connect_timeout(&self) -> Duration {
+        self.connector.connect_timeout()
+    }
+
+    /// Sends a request and returns the response with its body unread.
+    pub(super) async fn send(
+        &self,
+        request: BollardRequest,
+    ) -> Result<Response<Incoming>, EngineError> {
+        self.client
+            .request(request)
+            .await
+            .map_err(|error| self.transport_error(&error))
+    }
+
+    /// Reads the API version from `/_ping`, the engine's cheapest call.
+    pub(super) async fn ping(&self, deadline: Duration) -> Result<Option<ApiVersion>, EngineError> {
+        let headers = self.headers(Method::GET, "/_ping", deadline).await?;
+        Ok(header(&headers, "api-version")
+            .as_deref()
+            .and_then(ApiVersion::parse))
+    }
+
+    pub(super) async fn head(
+        &self,
+        path: &str,
+        deadline: Duration,
+    ) -> Result<http::HeaderMap, EngineError> {
+        self.headers(Method::HEAD, path, deadline).await
+    }
+
+    async fn headers(
+        &self,
+        method: Method,
+        path: &str,
+        deadline: Duration,
+    ) -> Result<http::HeaderMap, EngineError> {
+        let what = format!("{method} {path}");
+        let is_head = method == Method::HEAD;
+        let work = async {
+            let request = self.request(method, path, None)?;
+            let (parts, body) = self.send(request).await?.into_parts();
+            let bytes = self.collect(body, &what).await?;
+            match parts.status.as_u16() {
+                200..=299 => Ok(parts.headers),
+                // A HEAD response has no body, so the engine's message is unavailable.
+                404 if is_head => Err(EngineError::NotFound {
+                    message: format!("not found: {path}"),
+                }),
+                status => Err(self.status_error(status, &what, &bytes)),
+            }
+        };
+        self.with_timeout(&what, deadline, work).await
+    }
+
+    /// Runs `work` with a timeout that excludes the time spent connecting.
+    pub(super) async fn with_timeout<T>(
+        &self,
+        what: &str,
+        deadline: Duration,
+        work: impl Future<Output = Result<T, EngineError>>,
+    ) -> Result<T, EngineError> {
+        tokio::select! {
+            biased;
+            result = work => result,
+            () = self.connector.sleep_excluding_connects(deadline) => Err(EngineError::TimedOut {
+                host: self.name().to_owned(),
+                what: what.to_owned(),
+                seconds: deadline.as_secs(),
+            }),
+        }
+    }
+
+    /// Makes a JSON call, and converts an error status to an [`EngineError`].
+    pub(super) async fn json(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        deadline: Duration,
+    ) -> Result<Reply, EngineError> {
+        let what = format!("{method} {path}");
+        let work = async {
+            let request = self.request(method, path, body)?;
+            let (parts, body) = self.send(request).await?.into_parts();
+            let bytes = self.collect(body, &what).await?;
+            if !parts.status.is_success() && parts.status != StatusCode::NOT_MODIFIED {
+                return Err(self.status_error(parts.status.as_u16(), &what, &bytes));
+            }
+            let api_version = header(&parts.headers, "api-version")
+                .as_deref()
+                .and_then(ApiVersion::parse);
+            let server = header(&parts.headers, "server");
+            let json = if bytes.is_empty() {
+                Value::Null
+            } else {
+                serde_json::from_slice(&bytes).map_err(|error| {
+                    if api_version.is_some() {
+                        EngineError::InvalidResponse {
+                            what: what.clone(),
+                            why: error.to_string(),
+                        }
+                    } else {
+                        self.not_an_engine("the response is not JSON")
+                    }
+                })?
+            };
+            Ok(Reply {
+                api_version,
+                server,
+                json,
+            })
+        };
+        self.with_timeout(&what, deadline, work).await
+    }
+
+    fn request(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<BollardRequest, EngineError> {
+        let bytes = body
+            .map(|body| Bytes::from(body.to_string()))
+            .unwrap_or_default();
+        let mut request = Request::builder()
+            .method(method)
+            // The engine ignores the host, but some versions of it reject an empty one.
+            .uri(format!("http://docker{path}"));
+        if body.is_some() {
+            request = request.header("content-type", "application/json");
+        }
+        request
+            .body(bollard::body_full(bytes))
+            .map_err(|error| EngineError::InvalidResponse {
+                what: path.to_owned(),
+                why: error.to_string(),
+            })
+    }
+
+    async fn collect(&self, body: Incoming, what: &str) -> Result<Bytes, EngineError> {
+        let limit = usize::try_from(JSON_LIMIT_BYTES).unwrap_or(usize::MAX);
+        match Limited::new(body, limit).collect().await {
+            Ok(collected) => Ok(collected.to_bytes()),
+            Err(error) if error.is::<http_body_util::LengthLimitError>() => {
+                Err(EngineError::TooLarge {
+                    what: what.to_owned(),
+                    limit_bytes: JSON_LIMIT_BYTES,
+                })
+            }
+            Err(error) => Err(self.transport_error(&*error)),
+        }
+    }
+
+    fn not_an_engine(&self, why: &str) -> EngineError {
+        EngineError::NotAnEngine {
+            host: self.name().to_owned(),
+            why: why.to_owned(),
+        }
+    }
+
+    /// Converts an error response, keeping the engine's message.
+    pub(super) fn status_error(&self, status: u16, what: &str, body: &[u8]) -> EngineError {
+        let message = serde_json::from_slice::<Value>(body)
+            .ok()
+            .and_then(|value| {
+                let text = value.get("message").or_else(|| value.get("cause"))?;
+                Some(text.as_str()?.trim().to_owned())
+            });
+        let Some(message) = message else {
+            let text = String::from_utf8_lossy(body);
+            if text.contains("HTTP request to an HTTPS server") {
+                return self.not_an_engine("it requires TLS");
+            }
+            return self.not_an_engine(&format!("HTTP status {status} without a docker message"));
+        };
+        error_for_status(status, what, message)
+    }
+
+    /// Extracts the [`EngineError`] from hyper's chain of errors, or else classifies the chain.
+    pub(super) fn transport_error(&self, error: &(dyn std::error::Error + 'static)) -> EngineError {
+        let mut last = error.to_string();
+        let mut current = Some(error);
+        while let Some(inner) = current {
+            if let Some(TransportError(typed)) = inner.downcast_ref::<TransportError>() {
+                return typed.clone();
+            }
+            if let Some(io) = inner.downcast_ref::<std::io::Error>()
+                && let Some(TransportError(typed)) = io
+                    .get_ref()
+                    .and_then(|inside| inside.downcast_ref::<TransportError>())
+            {
+                return typed.clone();
+            }
+            if let Some(http) = inner.downcast_ref::<hyper::Error>() {
+                if http.is_parse() {
+                    return self.not_an_engine("the response is not HTTP");
+                }
+                if http.is_incomplete_message() {
+                    return EngineError::Connection {
+                        host: self.name().to_owned(),
+                        why: "it was closed before the response was complete".to_owned(),
+                    };
+                }
+            }
+            last = inner.to_string();
+            current = inner.source();
+        }
+        EngineError::Connection {
+            host: self.name().to_owned(),
+            why: last,
+        }
+    }
+}
+
+pub(super) fn error_for_status(status: u16, what: &str, message: String) -> EngineError {
+    match status {
+        404 => EngineError::NotFound { message },
+        // Podman returns this for a container that is removed during the call.
+        500 if message.ends_with("no such container") => EngineError::NotFound { message },
+        409 => EngineError::InConflict { message },
+        400 if message.contains("client version") => EngineError::ApiVersion { message },
+        _ => EngineError::Api {
+            status,
+            what: what.to_owned(),
+            message,
+        },
+    }
+}
+
+fn header(headers: &http::HeaderMap, name: &str) -> Option<String> {
+    headers
+        .get(name)
+        .and_then(|value| value.to_str().ok())
+        .map(str::to_owned)
+}

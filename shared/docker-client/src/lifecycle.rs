@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use bollard::query_parameters::{
+    RemoveContainerOptionsBuilder, RenameContainerOptionsBuilder, StopContainerOptionsBuilder,
+    WaitContainerOptionsBuilder,
+};
+use futures_util::StreamExt as _;
+use serde_json::{Value, json};
+
+use super::engine::{query, segment};
+use super::{Engine, EngineError};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Created {
+    pub id: String,
+    /// The engine's warnings, for example about a limit that the kernel does not support.
+    pub warnings: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExitState {
+    /// The exit code of the container's main process.
+    pub code: i64,
+    /// The engine's error message, or an empty string.
+    pub error: String,
+}
+
+impl Engine {
+    /// Creates a container from `request`, which is sent unchanged, including its nulls.
+    pub async fn create_container(
+        &self,
+        name: Option<&str>,
+        request: &Value,
+    ) -> Result<Created, EngineError> {
+        self.create_container_for(None, name, request).await
+    }
+
+    /// Creates a container for a platform, such as `linux/arm64`, that may differ from the
+    /// engine's.
+    pub async fn create_container_for(
+        &self,
+        platform: Option<&str>,
+        name: Option<&str>,
+        request: &Value,
+    ) -> Result<Created, EngineError> {
+        let name = name.map(|name| ("name", name));
+        let platform = platform.map(|platform| ("platform", platform));
+        let path = format!(
+            "/containers/create{}",
+            query(name.into_iter().chain(platform))
+        );
+        let reply = self.post_json(&path, request).await?;
+        let Some(id) = reply.get("Id").and_then(Value::as_str) else {
+            return Err(EngineError::InvalidResponse {
+                what: path,
+                why: "it has no Id".to_owned(),
+            });
+        };
+        let warnings = reply.get("Warnings").and_then(Value::as_array);
+        let warnings = warnings.into_iter().flatten().filter_map(Value::as_str);
+        Ok(Created {
+            id: id.to_owned(),
+            warnings: warnings.map(str::to_owned).collect(),
+        })
+    }
+
+    /// Starts a container unless it is already running.
+    pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
+        let docker = self.bollard(self.deadline).await?;
+        let done = docker.start_container(&segment(container), None).await;
+        done.map_err(|error| self.bollard_error("start", error))
+    }
+
+    /// Sends a running container its stop signal, and kills it after `grace`. The default is the
+    /// container's stop timeout, or else the engine's.
+    pub async fn stop_container(
+        &self,
+        container: &str,
+        grace: Option<Duration>,
+    ) -> Result<(), EngineError> {
+        // The engine responds only after the container has stopped.
+        let wait = grace.unwrap_or(Duration::from_secs(3600));
+        let docker = self.bollard(wait + self.deadline).await?;
+        let mut options = StopContainerOptionsBuilder::default();
+        if let Some(grace) = grace {
+            options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
+        }
+        let done = docker
+            .stop_container(&segment(container), Some(options.build()))
+            .await;
+        done.map_err(|error| self.bollard_error("stop", error))
+    }
+
+    pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
+        let docker = self.bollard(self.deadline).await?;
+        let options = RenameContainerOptionsBuilder::default().name(name).build();
+        let done = docker.rename_container(&segment(container), options).await;
+        done.map_err(|error| self.bollard_error("rename", error))
+    }
+
+    /// Removes a container. `volumes` also removes its anonymous volumes, and `force` kills it
+    /// first.
+    pub async fn remove_container(
+        &self,
+        container: &str,
+        volumes: bool,
+        force: bool,
+    ) -> Result<(), EngineError> {
+        let docker = self.bollard(self.deadline).await?;
+        let options = RemoveContainerOptionsBuilder::default()
+            .v(volumes)
+            .force(force)
+            .build();
+        let done = docker
+            .remove_container(&segment(container), Some(options))
+            .await;
+        done.map_err(|error| self.bollard_error("remove", error))
+    }
+
+    /// Waits until a container has stopped or, with `removed`, has been removed.
+    pub async fn wait_container(
+        &self,
+        container: &str,
+        removed: bool,
+        deadline: Duration,
+    ) -> Result<ExitState, EngineError> {
+        let docker = self.bollard(deadline).await?;
+        let condition = if removed { "removed" } else { "not-running" };
+        let options = WaitContainerOptionsBuilder::default()
+            .condition(condition)
+            .build();
+        let work = async {
+            let container = segment(container);
+            let mut answers = docker.wait_container(&container, Some(options));
+            match answers.next().await {
+                Some(Ok(answer)) => {
+                    let error = answer
+                        .error
+                        .and_then(|error| error.message)
+                        .unwrap_or_default();
+                    Ok(ExitState {
+                        code: answer.status_code,
+                        error,
+                    })
+                }
+                // bollard reports every non-zero exit code as an error.
+                Some(Err(bollard::errors::Error::DockerContainerWaitError { error, code })) => {
+                    Ok(ExitState { code, error })
+                }
+                Some(Err(error)) => Err(self.bollard_error("wait", error)),
+                None => Err(EngineError::InvalidResponse {
+                    what: "wait".to_owned(),
+                    why: "it is empty".to_owned(),
+                }),
+            }
+        };
+        self.http.with_timeout("wait", deadline, work).await
+    }
+
+    /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.
+    pub async fn set_restart_policy(
+        &self,
+        container: &str,
+        name: &str,
+        maximum_retry_count: i64,
+    ) -> Result<(), EngineError> {
+        let body = json!({
+            "RestartPolicy": { "Name": name, "MaximumRetryCount": maximum_retry_count }
+        });
+        let path = format!("/containers/{}/update", segment(container));
+        self.post_json(&path, &body).await.map(drop)
+    }
+
+    /// Connects a container to a network with the given endpoint settings.
+    pub async fn connect_network(
+        &self,
+        network: &str,
+        container: &str,
+        endpoint: &Value,
+    ) -> Result<(), EngineError> {
+        let body = json!({ "Container": container, "EndpointConfig": endpoint });
+        let path = format!("/networks/{}/connect", segment(network));
+        self.post_json(&path, &body).await.map(drop)
+    }
+}

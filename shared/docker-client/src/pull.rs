@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use bollard::query_parameters::CreateImageOptionsBuilder;
+use futures_util::StreamExt as _;
+
+use super::{Engine, EngineError};
+
+/// Enough to pull an etcd image of about 60 MB over a very slow connection.
+const DEADLINE: Duration = Duration::from_secs(1800);
+
+impl Engine {
+    /// Pulls an image without credentials, as `docker pull` does for a public registry.
+    pub async fn pull_image(&self, image: &str) -> Result<(), EngineError> {
+        let docker = self.bollard(DEADLINE).await?;
+        let options = CreateImageOptionsBuilder::default()
+            .from_image(image)
+            .build();
+        let work = async {
+            let mut parts = docker.create_image(Some(options), None, None);
+            while let Some(part) = parts.next().await {
+                part.map_err(|error| self.bollard_error("pull", error))?;
+            }
+            Ok(())
+        };
+        self.http.with_timeout("pull", DEADLINE, work).await
+    }
+}

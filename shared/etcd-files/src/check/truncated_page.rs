@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::context::WalkContext;
+use super::leaf::{DiscardSink, leaf_records, order_fault};
+use super::unit::UnitTally;
+use crate::fault::{EtcdMessage, panic_messages};
+use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
+
+/// No supported machine has larger pages.
+const MAX_PAGE_BYTES: u64 = 64 * 1024;
+
+/// Predicts etcd's messages for a file that ends within page `id`.
+///
+/// The rest of a mapped page reads as zeros (mmap(2)), so etcd sees zeroed keys, empty keys and
+/// references to page 0. Every message is uncertain, because the result depends on where the file
+/// ends. If a leaf appears empty, etcd even starts.
+pub(crate) fn truncated_page_messages(
+    context: &WalkContext<'_>,
+    id: u64,
+    (from, to): (Option<&[u8]>, Option<&[u8]>),
+    stack: &[u64],
+) -> Vec<EtcdMessage> {
+    let Some(page) = padded(context, id) else {
+        return EtcdMessage::beyond_file();
+    };
+    let Some(header) = PageHeader::parse(&page) else {
+        return EtcdMessage::beyond_file();
+    };
+    let claimed = context.visited.get(header.id);
+    let mut texts = panic_messages::of_header(id, header, context.high_water, claimed, stack);
+    if header.overflow > 0 {
+        texts.extend(EtcdMessage::beyond_file());
+    }
+    match header.kind() {
+        PageKind::Leaf => {
+            let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
+            let mut tally = UnitTally::default();
+            let sink = &mut DiscardSink;
+            let found = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
+            let messages = found.faults.into_iter().flat_map(|(.., messages)| messages);
+            texts.extend(messages.take(4));
+            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
+        }
+        PageKind::Branch => {
+            let count = elements_that_fit(&page, header.count, BranchElement::BYTES);
+            let mut previous = None;
+            for index in 0..count {
+                let element = BranchElement::parse(&page, index);
+                let Some((element, key)) = element.and_then(|e| Some((e, e.key(&page)?))) else {
+                    break;
+                };
+                let fault = order_fault(index, key, previous, from, to);
+                let messages = fault.and_then(|kind| {
+                    panic_messages::key_order(&kind, PageKind::Branch, element.child, key)
+                });
+                texts.extend(messages);
+                previous = Some(key);
+                if texts.len() > 4 {
+                    break;
+                }
+            }
+            texts.extend(panic_messages::child_on_meta_page());
+            // Read as a branch, page 0 has a first child far beyond the end of the file.
+            texts.extend(EtcdMessage::beyond_file());
+            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
+        }
+        _ => {}
+    }
+    texts.dedup();
+    for text in &mut texts {
+        text.is_uncertain = true;
+    }
+    texts
+}
+
+/// The messages that zeroed records cause, in the order of etcd's start: the page walk, decoding,
+/// and the first write.
+const ZEROED_RECORD_MESSAGES: &[&str] = &[
+    "than previous element",
+    "than key of the next element in ancestor",
+    "out of range",
+    "failed to unmarshal mvccpb.KeyValue",
+    "cannot unmarshal event",
+    "zero-length inode key",
+];
+
+/// Returns the page padded with zeros, as a memory map shows it.
+fn padded(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
+    let page_bytes = Some(context.page_bytes).filter(|bytes| *bytes <= MAX_PAGE_BYTES)?;
+    let offset = context.offset(id);
+    let held = context.source.len().checked_sub(offset)?.min(page_bytes);
+    let mut page = vec![0; usize::try_from(page_bytes).ok()?];
+    let part = page.get_mut(..usize::try_from(held).ok()?)?;
+    context.source.read_exact_at(offset, part).ok()?;
+    Some(page)
+}
+
+fn elements_that_fit(page: &[u8], count: u16, element_bytes: usize) -> u16 {
+    let room = page.len().saturating_sub(PAGE_HEADER_BYTES) / element_bytes;
+    u16::try_from(room).unwrap_or(u16::MAX).min(count)
+}

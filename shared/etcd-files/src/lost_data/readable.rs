@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::{HashMap, HashSet};
+
+use super::found_records::{FoundRecords, RevisionId};
+use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, run_units};
+use crate::fault::FaultKind;
+use crate::layout::{KeyValue, Revision};
+use crate::{Part, Progress};
+
+/// What the reachable tree holds of the records and keys that a search found.
+#[derive(Default)]
+pub(super) struct Readable {
+    /// The found records that are also reachable.
+    pub(super) records: HashSet<RevisionId>,
+    /// The newest reachable revision of each key, by the key's number.
+    pub(super) newest: HashMap<usize, RevisionId>,
+}
+
+impl Readable {
+    fn note(&mut self, key: usize, place: RevisionId) {
+        let newest = self.newest.entry(key).or_insert(place);
+        *newest = place.max(*newest);
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.records.extend(other.records);
+        for (key, place) in other.newest {
+            self.note(key, place);
+        }
+    }
+}
+
+struct ReadableSink<'f> {
+    found: &'f FoundRecords,
+    readable: Readable,
+}
+
+impl Sink for ReadableSink<'_> {
+    fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
+        let (revision, kv) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes))?;
+        let place = (revision.main, revision.sub);
+        if let Some(key) = self.found.number_of(kv.key) {
+            self.readable.note(key, place);
+            if self.found.has(place) {
+                self.readable.records.insert(place);
+            }
+        }
+        None
+    }
+}
+
+/// Compares the found records with the reachable part of the bucket `key`.
+pub(super) fn read_again(
+    context: &WalkContext<'_>,
+    bucket: &BucketTree,
+    found: &FoundRecords,
+    threads: usize,
+) -> Readable {
+    let make = || ReadableSink {
+        found,
+        readable: Readable::default(),
+    };
+    (context.progress)(Progress::Begins {
+        part: Part::Readable,
+        bytes: context.source.len(),
+    });
+    context.revisited.clear();
+    let mut walker = Walker::new(context, Mode::Reread);
+    let name = (bucket.name.as_str(), bucket.order);
+    let sinks = if bucket.root == 0 {
+        let mut sink = make();
+        bucket.walk(&mut walker, &mut sink);
+        vec![sink]
+    } else {
+        let depth = if threads > 1 {
+            bucket.split_depth(context)
+        } else {
+            0
+        };
+        let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
+        run_units(context, Mode::Reread, name, &units, threads, |_| true, make).sinks
+    };
+    let mut readable = Readable::default();
+    for sink in sinks {
+        readable.merge(sink.readable);
+    }
+    readable
+}

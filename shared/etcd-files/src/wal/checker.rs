@@ -1,0 +1,327 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use prost::Message as _;
+
+use super::frame::{Frame, LENGTH_BYTES, frame_at, is_torn};
+use super::identity::{WalIdentity, parse_metadata};
+use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
+use super::record_search::record_within;
+use super::report::{EntryPosition, HardState, SegmentReport};
+use crate::fault::{FileFault, FileFaultKind};
+use crate::source::Source;
+use crate::window::Window;
+
+/// The number of recent snapshot records that are always kept. Older ones may be dropped.
+const MAX_SNAPSHOTS: usize = 4096;
+/// The number of entry gaps that are kept for [`WalChecker::finish`].
+const MAX_GAPS: usize = 64;
+/// The size that etcd preallocates for a segment.
+const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
+/// The record size limit of etcd 3.4. Later releases accept any record that fits the file.
+const USUAL_RECORD_BYTES: u64 = 10 * 1024 * 1024;
+/// How far after the end of the log to look for non-zero bytes.
+const BEHIND_BYTES: u64 = 4096;
+/// How far after the end to look for complete records. etcd writes only a few requests at once.
+const RECORDS_BEHIND_BYTES: u64 = 4 * 1024 * 1024;
+
+/// Checks consecutive segments and their running checksum, as etcd's decoder does.
+#[derive(Debug, Default)]
+pub(crate) struct WalChecker {
+    crc: u32,
+    metadata: Option<Vec<u8>>,
+    pub(crate) identity: Option<WalIdentity>,
+    pub(crate) state: Option<HardState>,
+    pub(crate) first: Option<EntryPosition>,
+    pub(crate) last: Option<EntryPosition>,
+    pub(crate) snapshots: Vec<EntryPosition>,
+    pub(crate) faults: Vec<FileFault>,
+    /// The indexes before and after each gap in the entries, with its file and offset.
+    gaps: Vec<(u64, u64, String, u64)>,
+    /// The last segment, if it has grown to the size at which etcd starts the next one.
+    full_last_segment: Option<String>,
+    /// Set when the chain cannot be followed any further.
+    pub(crate) is_broken: bool,
+}
+
+impl WalChecker {
+    /// Reads one segment; `is_last` when none follows.
+    pub(crate) fn read(&mut self, name: &str, source: &dyn Source, is_last: bool) -> SegmentReport {
+        let mut window = Window::new(source);
+        let mut offset = 0;
+        let mut records = 0;
+        if !is_last && source.is_empty() {
+            let why = "the segment is empty".to_owned();
+            self.stop(
+                FileFaultKind::RecordBroken { why },
+                name,
+                0,
+                &["crc mismatch"],
+            );
+        }
+        while !self.is_broken {
+            match frame_at(&mut window, offset) {
+                Frame::End => {
+                    self.end(name, &mut window, offset, is_last);
+                    break;
+                }
+                Frame::Record(record, next) => {
+                    if !self.take(&record, name, &mut window, (offset, next), is_last) {
+                        break;
+                    }
+                    records += 1;
+                    offset = next;
+                }
+                Frame::Short | Frame::Garbage { is_torn: true } if is_last => {
+                    self.torn(name, &mut window, offset);
+                    break;
+                }
+                // The last write was incomplete, or the file was truncated.
+                Frame::TooLong { bytes, .. } if is_last && bytes <= USUAL_RECORD_BYTES => {
+                    self.torn(name, &mut window, offset);
+                    break;
+                }
+                Frame::TooLong { bytes, left } => {
+                    let kind = FileFaultKind::RecordTooLong { bytes, left };
+                    // etcd 3.4 fails. Later releases treat it as a torn record.
+                    let messages = ["max entry size limit exceeded", "unexpected EOF"];
+                    self.stop(kind, name, offset, &messages);
+                }
+                Frame::Short => {
+                    let why = "the segment ends within a record".to_owned();
+                    let kind = FileFaultKind::RecordBroken { why };
+                    self.stop(kind, name, offset, &["unexpected EOF"]);
+                }
+                Frame::Garbage { .. } => {
+                    let why = "the data is not a valid record".to_owned();
+                    let kind = FileFaultKind::RecordBroken { why };
+                    self.stop(
+                        kind,
+                        name,
+                        offset,
+                        &["proto:", "unexpected EOF", "cannot be repaired"],
+                    );
+                }
+                Frame::Unreadable(error) => {
+                    let kind = FileFaultKind::Unreadable {
+                        error: error.to_string(),
+                    };
+                    self.stop(kind, name, offset, &["input/output error"]);
+                }
+            }
+        }
+        SegmentReport {
+            name: name.to_owned(),
+            bytes: source.len(),
+            used_bytes: offset,
+            records,
+        }
+    }
+
+    /// Runs the checks that need the whole log.
+    pub(crate) fn finish(&mut self) {
+        if let Some(name) = self.full_last_segment.take() {
+            self.faults
+                .push(FileFault::new(FileFaultKind::LastSegmentFull).of(&name));
+        }
+        let newest = self
+            .snapshots
+            .iter()
+            .map(|snapshot| snapshot.index)
+            .max()
+            .unwrap_or(0);
+        for (after, found, name, offset) in std::mem::take(&mut self.gaps) {
+            // A gap is normal if a snapshot from the leader covers it.
+            if found > newest.saturating_add(1) {
+                let fault = FileFault::new(FileFaultKind::EntryGap { after, found });
+                let messages = [
+                    "slice bounds out of range",
+                    "wal: slice bounds out of range",
+                ];
+                self.faults
+                    .push(fault.of(&name).at(offset).with_messages(&messages));
+            }
+        }
+        let last = self.last.map_or(newest, |last| last.index.max(newest));
+        if let Some(state) = self
+            .state
+            .filter(|state| state.commit > last && !self.is_broken)
+        {
+            let kind = FileFaultKind::CommitPastEnd {
+                commit: state.commit,
+                last_index: last,
+            };
+            let text = format!("state.commit {} is out of range", state.commit);
+            self.faults
+                .push(FileFault::new(kind).with_messages(&[&text]));
+        }
+    }
+
+    /// Checks one record. Returns false if reading must stop.
+    fn take(
+        &mut self,
+        record: &Record,
+        name: &str,
+        window: &mut Window<'_>,
+        (offset, next): (u64, u64),
+        is_last: bool,
+    ) -> bool {
+        let Some(kind) = record.known_kind() else {
+            let why = format!("type {} is unknown", record.kind);
+            let text = format!("unexpected block type {}", record.kind);
+            self.stop(FileFaultKind::RecordBroken { why }, name, offset, &[&text]);
+            return false;
+        };
+        if kind == RecordKind::Crc {
+            if self.crc != 0 && record.crc != self.crc {
+                let kind = FileFaultKind::ChainCrc {
+                    stored: record.crc,
+                    computed: self.crc,
+                };
+                self.stop(kind, name, offset, &["crc mismatch"]);
+                return false;
+            }
+            self.crc = record.crc;
+            return true;
+        }
+        let computed = crc32c::crc32c_append(self.crc, record.data());
+        if computed != record.crc {
+            if is_last && is_torn(window, offset, next) {
+                self.torn(name, window, offset);
+            } else {
+                let kind = FileFaultKind::RecordCrc {
+                    stored: record.crc,
+                    computed,
+                };
+                self.stop(kind, name, offset, &["crc mismatch"]);
+            }
+            return false;
+        }
+        self.crc = computed;
+        let is_decoded = match kind {
+            RecordKind::Metadata => self.metadata(record.data(), name, offset),
+            RecordKind::Entry => self.entry(record.data(), name, offset),
+            RecordKind::State => State::decode(record.data()).is_ok_and(|state| {
+                let State { term, vote, commit } = state;
+                self.state = Some(HardState { term, vote, commit });
+                true
+            }),
+            RecordKind::Snapshot => SnapshotRecord::decode(record.data()).is_ok_and(|snapshot| {
+                let SnapshotRecord { index, term } = snapshot;
+                // Only the newest snapshots matter.
+                if self.snapshots.len() >= 2 * MAX_SNAPSHOTS {
+                    self.snapshots.drain(..MAX_SNAPSHOTS);
+                }
+                self.snapshots.push(EntryPosition { index, term });
+                true
+            }),
+            RecordKind::Crc => true,
+        };
+        if !is_decoded {
+            let why = "its content cannot be decoded".to_owned();
+            self.stop(
+                FileFaultKind::RecordBroken { why },
+                name,
+                offset,
+                &["unmarshal"],
+            );
+        }
+        is_decoded
+    }
+
+    fn metadata(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
+        self.identity = self.identity.or_else(|| parse_metadata(data));
+        let head = data.get(..4096).unwrap_or(data);
+        if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
+            let messages = ["wal: conflicting metadata found"];
+            self.stop(FileFaultKind::MetadataConflict, name, offset, &messages);
+        }
+        true
+    }
+
+    fn entry(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
+        let Ok(Entry { term, index }) = Entry::decode(data) else {
+            return false;
+        };
+        if let Some(last) = self.last {
+            // A lower index is not a gap. It overwrites uncommitted entries.
+            if index > last.index.saturating_add(1) && self.gaps.len() < MAX_GAPS {
+                self.gaps.push((last.index, index, name.to_owned(), offset));
+            }
+        }
+        let position = EntryPosition { index, term };
+        self.first.get_or_insert(position);
+        self.last = Some(position);
+        true
+    }
+
+    fn end(&mut self, name: &str, window: &mut Window<'_>, offset: u64, is_last: bool) {
+        let bytes = window.source().len();
+        if is_last && offset == bytes && bytes < SEGMENT_BYTES {
+            let fault = FileFault::new(FileFaultKind::NoReservedSpace)
+                .of(name)
+                .at(offset);
+            self.faults.push(fault);
+        }
+        if is_last && offset >= SEGMENT_BYTES {
+            self.full_last_segment = Some(name.to_owned());
+        }
+        let behind = bytes.saturating_sub(offset).min(BEHIND_BYTES);
+        let has_bytes = window
+            .read(offset, usize::try_from(behind).unwrap_or(0))
+            .is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
+        let records_end = offset.saturating_add(RECORDS_BEHIND_BYTES);
+        if is_last && let Some(follows_at) = record_within(window, offset, records_end) {
+            let kind = FileFaultKind::RecordsBehindEnd { follows_at };
+            self.faults.push(FileFault::new(kind).of(name).at(offset));
+        } else if has_bytes {
+            self.faults.push(
+                FileFault::new(FileFaultKind::BytesBehindEnd)
+                    .of(name)
+                    .at(offset),
+            );
+        }
+    }
+
+    /// Reports an incomplete write, or a wrong length if the claimed bytes contain complete
+    /// records. Complete records after those bytes may belong to the same write or to later ones.
+    fn torn(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
+        let length = window.read(offset, 8).ok();
+        let length = length.and_then(|bytes| bytes.try_into().ok());
+        let claimed = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
+        let body = offset + LENGTH_BYTES;
+        let end = body.saturating_add(claimed);
+        if let Some(follows_at) = record_within(window, body, end) {
+            let kind = FileFaultKind::BrokenLength { follows_at };
+            self.stop(kind, name, offset, &[]);
+            return;
+        }
+        let kind = match record_within(window, end, end.saturating_add(RECORDS_BEHIND_BYTES)) {
+            Some(follows_at) => FileFaultKind::RecordsBehindEnd { follows_at },
+            None => FileFaultKind::TornTail,
+        };
+        self.faults.push(FileFault::new(kind).of(name).at(offset));
+    }
+
+    /// Records that the member starts from the next segment, and needs no earlier entries.
+    pub(crate) fn begin(&mut self) {
+        for fault in &mut self.faults {
+            fault.set_before_start();
+        }
+        // etcd uses a new decoder from here (`wal.ReadAll`).
+        self.crc = 0;
+        if std::mem::take(&mut self.is_broken) {
+            self.first = None;
+            self.last = None;
+        }
+    }
+
+    fn stop(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
+        self.faults.push(
+            FileFault::new(kind)
+                .of(name)
+                .at(offset)
+                .with_messages(messages),
+        );
+        self.is_broken = true;
+    }
+}

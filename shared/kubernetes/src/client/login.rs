@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use kube::{Client, Config};
+
+use super::error::PLUGIN;
+use super::kubeconfig::ResolvedContext;
+use super::{credential_plugin, kuberc, oidc};
+use crate::{Fleet, KubeError};
+
+/// The kubectl flags that select a cluster and a user.
+#[derive(Clone, Debug, Default)]
+pub struct KubeOptions {
+    /// `--kubeconfig`.
+    pub kubeconfig: Option<PathBuf>,
+    /// Set when this context is one of many in the same run. A login then never uses the terminal, and
+    /// a managed control plane is reported as [`KubeError::Managed`].
+    pub fleet: Option<Fleet>,
+    /// `--context`.
+    pub context: Option<String>,
+    /// `--kube-cluster`.
+    pub cluster: Option<String>,
+    /// `--kube-user`.
+    pub user: Option<String>,
+    /// `--as`.
+    pub impersonate: Option<String>,
+    /// `--as-group`.
+    pub impersonate_groups: Vec<String>,
+    /// `--kube-insecure-skip-tls-verify`.
+    pub insecure: bool,
+    pub connect_timeout: Option<Duration>,
+    /// `None` means no limit.
+    pub request_timeout: Option<Duration>,
+}
+
+/// The clients for one API server.
+#[derive(Clone)]
+pub struct KubeTarget {
+    /// The server's URL.
+    pub server: String,
+    /// The kubeconfig context, or `None` with a pod's service account.
+    pub context: Option<String>,
+    pub client: Client,
+    /// A client without timeouts, because an exec or a port-forward stays open while it is used.
+    pub streams: Client,
+    /// See [`KubeOptions::fleet`].
+    pub(crate) in_fleet: bool,
+    /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
+    pub(crate) has_run_helper: Arc<AtomicBool>,
+}
+
+/// How long a credential plugin may take with a terminal, where it can prompt, and without one.
+const INTERACTIVE_LOGIN_TIMEOUT: Duration = Duration::from_secs(180);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The kubeconfig's settings for an API server, before any plugin has run or any request is sent.
+pub struct KubeLogin {
+    /// The server's address.
+    pub server: String,
+    context: Option<String>,
+    config: Config,
+    options: KubeOptions,
+}
+
+impl KubeLogin {
+    /// Reads the kubeconfig, or else the pod's service account.
+    pub fn load(options: &KubeOptions) -> Result<Self, KubeError> {
+        let (mut config, context) = match ResolvedContext::read(options)? {
+            Some(chosen) => {
+                let name = chosen.name.clone();
+                (chosen.config()?, Some(name))
+            }
+            None => (
+                Config::incluster().map_err(|_| KubeError::NoKubeconfig)?,
+                None,
+            ),
+        };
+        if options.insecure {
+            config.accept_invalid_certs = true;
+        }
+        if options.impersonate.is_some() {
+            config
+                .auth_info
+                .impersonate
+                .clone_from(&options.impersonate);
+        }
+        if !options.impersonate_groups.is_empty() {
+            config.auth_info.impersonate_groups = Some(options.impersonate_groups.clone());
+        }
+        config.connect_timeout = options.connect_timeout;
+        config.read_timeout = options.request_timeout;
+        // Otherwise the read timeout would include the idle time since the last response.
+        config.reset_reader_on_write = true;
+        let server = config.cluster_url.to_string();
+        Ok(Self {
+            server: server.trim_end_matches('/').to_owned(),
+            context,
+            config,
+            options: options.clone(),
+        })
+    }
+
+    /// Creates the clients. Any credential plugin runs with a timeout and does not block other tasks.
+    pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
+        let server = self.server.clone();
+        let no_credentials = |why| KubeError::NoCredentials {
+            server: server.clone(),
+            why,
+        };
+        let user = &mut self.config.auth_info;
+        if user.auth_provider.as_ref().is_some_and(oidc::is_expired) {
+            user.auth_provider = Some(oidc::renew(&self.options).await.map_err(no_credentials)?);
+        }
+        // As in kubectl, a stored token takes precedence over a plugin.
+        let has_token = user.token.is_some() || user.token_file.is_some();
+        let exec = user.exec.as_ref().filter(|_| !has_token);
+        let Some(program) = exec.and_then(|exec| exec.command.clone()) else {
+            return self.target();
+        };
+        let failed = |why: String| no_credentials(format!("{why} (command: {program:?})"));
+        let too_slow = |limit: Duration| {
+            failed(format!(
+                "{PLUGIN} did not finish within {limit:?} and may be waiting for a login"
+            ))
+        };
+        kuberc::check(&program).map_err(failed)?;
+        if let Some(exec) = user.exec.take_if(|_| self.options.fleet.is_some()) {
+            let fetched = tokio::time::timeout(
+                LOGIN_TIMEOUT,
+                credential_plugin::fetch(&program, exec, user),
+            )
+            .await;
+            fetched
+                .map_err(|_| too_slow(LOGIN_TIMEOUT))?
+                .map_err(failed)?;
+            return self.target();
+        }
+        let limit = if std::io::stdin().is_terminal() {
+            INTERACTIVE_LOGIN_TIMEOUT
+        } else {
+            LOGIN_TIMEOUT
+        };
+        let runtime = tokio::runtime::Handle::current();
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        // kube waits for the plugin without a deadline. On one of the runtime's own threads, that would
+        // keep this process from exiting.
+        std::thread::spawn(move || {
+            let _entered = runtime.enter();
+            drop(sender.send(self.target()));
+        });
+        match tokio::time::timeout(limit, receiver).await {
+            Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
+            Ok(Ok(target)) => target,
+            Ok(Err(_)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
+            Err(_) => Err(too_slow(limit)),
+        }
+    }
+
+    fn target(self) -> Result<KubeTarget, KubeError> {
+        let server = self.server;
+        let mut without_timeouts = self.config.clone();
+        without_timeouts.read_timeout = None;
+        without_timeouts.write_timeout = None;
+        // Callers decide whether to retry, because kube would retry for minutes.
+        let mut config = self.config;
+        config.default_retry = false;
+        let client = |config: Config| {
+            Client::try_from(config)
+                .map_err(|error| KubeError::from_request(&server, "a client", &error))
+        };
+        Ok(KubeTarget {
+            client: client(config)?,
+            streams: client(without_timeouts)?,
+            in_fleet: self.options.fleet.is_some(),
+            has_run_helper: Arc::default(),
+            context: self.context,
+            server: server.clone(),
+        })
+    }
+}
+
+impl KubeTarget {
+    /// Reads the kubeconfig or the pod's service account, and logs in.
+    pub async fn load(options: &KubeOptions) -> Result<Self, KubeError> {
+        KubeLogin::load(options)?.log_in().await
+    }
+}

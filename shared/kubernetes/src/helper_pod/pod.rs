@@ -1,0 +1,459 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use etcd_api::{Endpoint, EtcdError, Stream};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kube::api::{PostParams, Request};
+use kube::{Api, Resource as _};
+use machine::{Machine, Socket};
+use node_helper::Outcome;
+use serde_json::Value;
+
+use super::removal::{awaits_kubelet, get, remove};
+use super::retry::{POLL_INTERVAL, may_retry, with_retries};
+use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
+use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
+use crate::{KubeError, KubeTarget};
+
+/// A kubelet that has the image starts a pod within seconds, unless it is busy.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+/// A running kubelet sets `status.startTime` within two seconds, long before the container starts.
+const PICKUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// A directory that exists is mounted well within this time.
+const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CONTAINER: &str = "helper";
+
+/// A running helper pod.
+#[derive(Clone)]
+pub struct HelperPod {
+    target: Arc<KubeTarget>,
+    namespace: String,
+    name: String,
+    node: String,
+}
+
+impl HelperPod {
+    /// Creates the pod, or reuses a running one with that name. It is removed if it fails to start, and
+    /// when the program exits unless [`Self::keep`] is called.
+    pub async fn start(
+        target: &Arc<KubeTarget>,
+        spec: &HelperPodSpec,
+        program: &[u8],
+    ) -> Result<Self, HelperPodError> {
+        let helper = Self {
+            target: Arc::clone(target),
+            namespace: spec.namespace.clone(),
+            name: spec.name.clone(),
+            node: spec.node.clone(),
+        };
+        match helper.fetch().await? {
+            Some(found) if is_running(&found) => {
+                cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
+                cleanup_list::mark_answered(&spec.namespace, &spec.name);
+                return Ok(helper);
+            }
+            Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
+            None => {}
+        }
+        let wanted = manifest::pod(spec);
+        helper.dry_run(spec, &wanted).await?;
+        cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
+        let started = helper.create(spec, &wanted, program).await;
+        if started.is_err() {
+            // The original error is more useful than an error from the cleanup.
+            let _ = helper.remove().await;
+        }
+        started.map(|()| helper)
+    }
+
+    /// Leaves the pod running when the program exits.
+    pub fn keep(&self) {
+        cleanup_list::unregister(&self.namespace, &self.name);
+    }
+
+    fn container(&self) -> ContainerRef<'_> {
+        ContainerRef {
+            namespace: &self.namespace,
+            pod: &self.name,
+            container: CONTAINER,
+        }
+    }
+
+    /// Removes the named pod and its ConfigMap, and waits until its container has stopped.
+    pub async fn remove_named(
+        target: &Arc<KubeTarget>,
+        namespace: &str,
+        name: &str,
+        node: &str,
+    ) -> Result<(), HelperPodError> {
+        remove(target, namespace, name, node).await
+    }
+
+    /// Removes this pod and its ConfigMap, and waits until its container has stopped.
+    pub async fn remove(&self) -> Result<(), HelperPodError> {
+        remove(&self.target, &self.namespace, &self.name, &self.node).await
+    }
+
+    /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
+    /// the API server is briefly unavailable.
+    pub async fn machine(
+        &self,
+        agent: &[&str],
+        deadline: Duration,
+    ) -> Result<Arc<dyn Machine>, HelperPodError> {
+        let words = [&[PROGRAM], agent].concat();
+        let began = Instant::now();
+        loop {
+            match exec_agent(&self.target, &self.container(), &words, deadline).await {
+                Ok(machine) => {
+                    cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, true);
+                    self.target.has_run_helper.store(true, Ordering::Relaxed);
+                    return Ok(machine);
+                }
+                Err(error) if may_retry(&self.target, &error, began) => {
+                    tokio::time::sleep(POLL_INTERVAL * 2).await;
+                }
+                Err(error) => {
+                    let (namespace, node) = (&self.namespace, &self.node);
+                    let error =
+                        HelperPodError::from_request(error, "create", "pods/exec", namespace, node);
+                    let is_reached = !matches!(error, HelperPodError::KubeletUnreachable { .. });
+                    cleanup_list::set_kubelet_reachable(namespace, &self.name, is_reached);
+                    return Err(error);
+                }
+            }
+        }
+    }
+
+    /// Connects from the pod's node to an endpoint. Each connection has its own exec, so that a failed
+    /// API server affects only the connections that go through it.
+    pub async fn connect(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+        let no_route = |why: String| EtcdError::NoRoute {
+            endpoint: endpoint.to_string(),
+            why,
+        };
+        let machine = exec_agent(
+            &self.target,
+            &self.container(),
+            &[PROGRAM, "agent"],
+            START_TIMEOUT,
+        )
+        .await;
+        let machine = machine.map_err(|error| no_route(error.to_string()))?;
+        let stream = machine
+            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
+            .await;
+        stream.map_err(
+            |error| match EtcdError::from_io(&endpoint.to_string(), &error) {
+                // Most etcd images have no resolver, so this says nothing about the name.
+                EtcdError::Dns { .. } => {
+                    no_route("the helper pod cannot resolve host names".to_owned())
+                }
+                error => error,
+            },
+        )
+    }
+
+    /// Waits for the helper's first output in the pod's log, and parses it.
+    pub async fn first_outcomes(&self) -> Result<Vec<Outcome>, HelperPodError> {
+        let began = Instant::now();
+        loop {
+            let read = log_tail(
+                &self.target,
+                &self.container(),
+                10,
+                false,
+                Duration::from_secs(10),
+            )
+            .await;
+            let (lines, error) = match read {
+                Ok(lines) => (lines, None),
+                Err(error) => (Vec::new(), Some(error)),
+            };
+            let outcomes = node_helper::parse(&lines.join("\n")).unwrap_or_default();
+            if !outcomes.is_empty() {
+                return Ok(outcomes);
+            }
+            if began.elapsed() > START_TIMEOUT {
+                return Err(match error {
+                    Some(error) => error.into(),
+                    None => HelperPodError::NotStarted {
+                        node: self.node.clone(),
+                        seconds: START_TIMEOUT.as_secs(),
+                        last: "the pod produced no output".to_owned(),
+                    },
+                });
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn fetch(&self) -> Result<Option<Pod>, HelperPodError> {
+        get(&self.target, &self.namespace, &self.name).await
+    }
+
+    async fn create(
+        &self,
+        spec: &HelperPodSpec,
+        wanted: &Value,
+        program: &[u8],
+    ) -> Result<(), HelperPodError> {
+        if spec.config_map == spec.name {
+            let map = manifest::config_map(&spec.namespace, &spec.config_map, &spec.run, program);
+            self.create_config_map(&spec.config_map, map).await?;
+        }
+        let created = self.post_pod(wanted, &PostParams::default()).await;
+        cleanup_list::mark_answered(&self.namespace, &self.name);
+        match created {
+            // A conflict means that an earlier attempt succeeded and its response was lost.
+            Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
+            Err(error) => return Err(self.refused(error)),
+        }
+        self.wait_running(&spec.image).await
+    }
+
+    /// Checks permissions and admission before anything is created. A pod that admission would change
+    /// to pull its image must never be created, unless the user named the image.
+    async fn dry_run(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
+        let params = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        let would_be = match self.post_pod(wanted, &params).await {
+            Ok(pod) => pod,
+            Err(error) if is_inconclusive(&error) => return Ok(()),
+            Err(error) => return Err(self.refused(error)),
+        };
+        if always_pulls(&would_be) && !spec.may_pull {
+            return Err(HelperPodError::AlwaysPull {
+                node: self.node.clone(),
+                image: spec.image.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Posts the pod as raw JSON, because a serialiser for `Pod` would make the binary much larger.
+    async fn post_pod(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
+        let pods = Request::new(Pod::url_path(&(), Some(&self.namespace)));
+        with_retries(&self.target, "the helper pod", || async {
+            let request = pods.create(params, wanted.to_string().into_bytes());
+            let request = request.map_err(kube::Error::BuildRequest)?;
+            self.target.client.request(request).await
+        })
+        .await
+    }
+
+    fn refused(&self, error: KubeError) -> HelperPodError {
+        HelperPodError::from_request(error, "create", "pods", &self.namespace, &self.node)
+    }
+
+    async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
+        let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        let wanted: ConfigMap = object(map, &self.target)?;
+        let params = PostParams::default();
+        let created = with_retries(&self.target, "the helper's ConfigMap", || {
+            maps.create(&params, &wanted)
+        })
+        .await;
+        match created {
+            Ok(_) => Ok(()),
+            // An interrupted attempt left the ConfigMap, possibly with another version of the binary.
+            Err(KubeError::Answered { code: 409, .. }) => {
+                let replaced = with_retries(&self.target, "the helper's ConfigMap", || {
+                    maps.replace(name, &params, &wanted)
+                })
+                .await;
+                replaced.map(drop).map_err(HelperPodError::from)
+            }
+            Err(error) => Err(HelperPodError::from_request(
+                error,
+                "create",
+                "configmaps",
+                &self.namespace,
+                &self.node,
+            )),
+        }
+    }
+
+    async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
+        let began = Instant::now();
+        let mut last = "the pod was created".to_owned();
+        let mut next_mount_check = MOUNT_CHECK_INTERVAL;
+        while began.elapsed() < START_TIMEOUT {
+            match self.fetch().await {
+                Ok(Some(pod)) if is_running(&pod) => return Ok(()),
+                Ok(Some(pod)) => {
+                    if let Some(error) = self.permanent_failure(&pod, image) {
+                        return Err(error);
+                    }
+                    if awaits_kubelet(&pod) && began.elapsed() > PICKUP_TIMEOUT {
+                        return Err(HelperPodError::NotPickedUp {
+                            node: self.node.clone(),
+                            seconds: PICKUP_TIMEOUT.as_secs(),
+                        });
+                    }
+                    last = state_of(&pod);
+                    if began.elapsed() > next_mount_check {
+                        next_mount_check += MOUNT_CHECK_INTERVAL;
+                        if let Some(why) = self.missing_path().await {
+                            return Err(HelperPodError::MissingPath {
+                                node: self.node.clone(),
+                                why,
+                            });
+                        }
+                    }
+                }
+                Ok(None) => {
+                    return Err(HelperPodError::Ended {
+                        node: self.node.clone(),
+                        why: "it was deleted by another client".to_owned(),
+                    });
+                }
+                Err(error) => last = error.to_string(),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(HelperPodError::NotStarted {
+            node: self.node.clone(),
+            seconds: START_TIMEOUT.as_secs(),
+            last,
+        })
+    }
+
+    /// Returns the kubelet's message about a missing host path, which it would retry forever.
+    async fn missing_path(&self) -> Option<String> {
+        // Without permission to read events, the wait ends at its timeout.
+        let events = pod_events(&self.target, &self.namespace, &self.name).await;
+        let mut failed = events.ok()?.into_iter().filter_map(|event| {
+            let (_, why) = event.message.split_once("hostPath type check failed: ")?;
+            Some(why.to_owned())
+        });
+        failed.next()
+    }
+
+    /// Returns an error if the pod is in a state from which it will not start.
+    fn permanent_failure(&self, pod: &Pod, image: &str) -> Option<HelperPodError> {
+        let status = pod.status.as_ref()?;
+        if status.phase.as_deref() == Some("Failed") {
+            return Some(HelperPodError::Ended {
+                node: self.node.clone(),
+                why: format!(
+                    "{}: {}",
+                    status.reason.as_deref().unwrap_or("Failed"),
+                    status.message.as_deref().unwrap_or("no message")
+                ),
+            });
+        }
+        let waiting = waiting(pod)?;
+        let reason = waiting.0.as_str();
+        if matches!(
+            reason,
+            "ErrImageNeverPull" | "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName"
+        ) {
+            return Some(HelperPodError::NoImage {
+                node: self.node.clone(),
+                image: image.to_owned(),
+                why: reason.to_owned(),
+            });
+        }
+        None
+    }
+}
+
+/// Whether the image is pulled even if the node has it, as AlwaysPullImages requires (kubernetes
+/// plugin/pkg/admission/alwayspullimages/admission.go).
+fn always_pulls(pod: &Pod) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut policies = containers.filter_map(|container| container.image_pull_policy.as_deref());
+    policies.any(|policy| policy == "Always")
+}
+
+/// Whether a failed dry run says nothing about the real request: the name is still taken, or a webhook
+/// does not support dry runs (kubernetes apiserver pkg/admission/plugin/webhook/errors).
+fn is_inconclusive(error: &KubeError) -> bool {
+    matches!(error, KubeError::Answered { code: 409, .. })
+        || matches!(error, KubeError::Answered { message, .. }
+            if message.contains("does not support dry run"))
+}
+
+fn object<T: serde::de::DeserializeOwned>(
+    value: Value,
+    target: &KubeTarget,
+) -> Result<T, KubeError> {
+    // Going through text reuses the deserialiser that the binary already has for API responses.
+    serde_json::from_str(&value.to_string()).map_err(|error| KubeError::Other {
+        server: target.server.clone(),
+        what: "the helper pod".to_owned(),
+        why: error.to_string(),
+    })
+}
+
+fn is_running(pod: &Pod) -> bool {
+    let statuses = pod
+        .status
+        .iter()
+        .flat_map(|s| s.container_statuses.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none()
+        && statuses
+            .filter(|status| status.name == CONTAINER)
+            .any(|status| {
+                status
+                    .state
+                    .as_ref()
+                    .is_some_and(|state| state.running.is_some())
+            })
+}
+
+/// Returns the reason and message of a waiting container.
+fn waiting(pod: &Pod) -> Option<(String, String)> {
+    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let waiting = statuses.first()?.state.as_ref()?.waiting.as_ref()?;
+    Some((
+        waiting.reason.clone().unwrap_or_default(),
+        waiting.message.clone().unwrap_or_default(),
+    ))
+}
+
+fn state_of(pod: &Pod) -> String {
+    if let Some((reason, message)) = waiting(pod) {
+        return format!("{reason} {message}").trim().to_owned();
+    }
+    let phase = pod.status.as_ref().and_then(|s| s.phase.clone());
+    format!("phase {}", phase.unwrap_or_else(|| "unknown".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_admission_that_makes_the_node_pull_is_seen() {
+        for (policy, want) in [("Never", false), ("IfNotPresent", false), ("Always", true)] {
+            let containers = json!([{ "name": CONTAINER, "imagePullPolicy": policy }]);
+            let pod = json!({ "metadata": {}, "spec": { "containers": containers } });
+            let pod: Pod = serde_json::from_value(pod).unwrap();
+            assert_eq!(always_pulls(&pod), want, "{policy}");
+        }
+    }
+
+    #[test]
+    fn a_webhook_without_dry_run_support_is_inconclusive() {
+        let answered = |code, message: &str| KubeError::Answered {
+            server: "s".to_owned(),
+            what: "w".to_owned(),
+            code,
+            reason: "r".to_owned(),
+            message: message.to_owned(),
+        };
+        let webhook = "admission webhook \"a.example\" does not support dry run";
+        assert!(is_inconclusive(&answered(400, webhook)));
+        let denied = "admission webhook \"a.example\" denied the request: no hostPath";
+        assert!(!is_inconclusive(&answered(400, denied)));
+    }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::Distribution;
+use etcd_api::Endpoint;
+
+use super::EtcdPod;
+
+/// An etcd cluster as the Kubernetes API shows it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct EtcdDeployment {
+    /// A description for messages, such as "kubeadm static pods".
+    pub what: String,
+    pub distribution: Option<Distribution>,
+    pub placement: Placement,
+    pub pods: Vec<EtcdPod>,
+    /// The client endpoints to probe first.
+    pub endpoints: Vec<Endpoint>,
+    pub notes: Vec<String>,
+}
+
+/// Where etcd runs, which decides how it can be reached and repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// Static pods of the control-plane nodes.
+    StaticPods,
+    /// Pods that a StatefulSet or an operator manages.
+    Pods,
+    /// Services or containers on the nodes, which the API does not show.
+    Nodes,
+    /// Machines outside this Kubernetes cluster.
+    External,
+    /// The API shows no etcd.
+    Nowhere,
+}
+
+impl EtcdDeployment {
+    pub(crate) fn without_pods(what: impl Into<String>, placement: Placement) -> Self {
+        Self {
+            what: what.into(),
+            distribution: None,
+            placement,
+            pods: Vec::new(),
+            endpoints: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// Takes the endpoints from each pod's flags, or else from its address and `port`.
+    pub(crate) fn from_pods(
+        what: impl Into<String>,
+        placement: Placement,
+        pods: Vec<EtcdPod>,
+        port: u16,
+    ) -> Self {
+        let mut endpoints: Vec<Endpoint> = Vec::new();
+        for pod in &pods {
+            let pod_endpoints = pod.endpoints(port);
+            for endpoint in pod_endpoints {
+                if !endpoints.contains(&endpoint) {
+                    endpoints.push(endpoint);
+                }
+            }
+        }
+        Self {
+            what: what.into(),
+            distribution: None,
+            placement,
+            pods,
+            endpoints,
+            notes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn with_note(mut self, note: impl Into<String>) -> Self {
+        self.notes.push(note.into());
+        self
+    }
+}

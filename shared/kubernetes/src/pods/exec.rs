@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
+use kube::Api;
+use kube::api::{AttachParams, AttachedProcess};
+use machine::{Machine, over_agent};
+use tokio::io::AsyncReadExt as _;
+use tokio::time::timeout;
+
+use crate::{KubeError, KubeTarget};
+
+/// The buffer size of each stream.
+const BUFFER_BYTES: usize = 256 * 1024;
+
+/// The result of a command in a pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExecOutput {
+    pub stdout: Vec<u8>,
+    pub stderr: String,
+    /// The exit code, or `None` if the runtime could not start the command.
+    pub code: Option<i32>,
+    /// The API server's status message.
+    pub message: String,
+}
+
+impl ExecOutput {
+    pub fn success(&self) -> bool {
+        self.code == Some(0)
+    }
+}
+
+/// Identifies a container in a pod.
+pub struct ContainerRef<'a> {
+    pub namespace: &'a str,
+    pub pod: &'a str,
+    pub container: &'a str,
+}
+
+impl ContainerRef<'_> {
+    fn what(&self) -> String {
+        format!("an exec in pod {}/{}", self.namespace, self.pod)
+    }
+
+    async fn within<T>(
+        &self,
+        target: &KubeTarget,
+        deadline: Duration,
+        call: impl Future<Output = Result<T, KubeError>>,
+    ) -> Result<T, KubeError> {
+        timeout(deadline, call).await.unwrap_or_else(|_| {
+            Err(KubeError::TimedOut {
+                server: target.server.clone(),
+                what: self.what(),
+                seconds: deadline.as_secs(),
+            })
+        })
+    }
+
+    /// Waits for the exit code and the message that end the exec.
+    async fn exit_status(
+        &self,
+        target: &KubeTarget,
+        status: Option<impl Future<Output = Option<Status>>>,
+    ) -> Result<(Option<i32>, String), KubeError> {
+        let status = OptionFuture::from(status).await.flatten();
+        let (code, message) = outcome(status.as_ref());
+        if code.is_none() && is_kubelet_unreachable(&message) {
+            // This is how older API servers report it.
+            return Err(KubeError::Answered {
+                server: target.server.clone(),
+                what: self.what(),
+                code: 500,
+                reason: "InternalError".to_owned(),
+                message: format!("error dialing backend: {message}"),
+            });
+        }
+        Ok((code, message))
+    }
+}
+
+async fn start(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    command: &[&str],
+    stdin: bool,
+) -> Result<AttachedProcess, KubeError> {
+    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), container.namespace);
+    let params = AttachParams::default()
+        .container(container.container)
+        .stdin(stdin)
+        .stdout(true)
+        .stderr(true)
+        .tty(false)
+        .max_stdin_buf_size(BUFFER_BYTES)
+        .max_stdout_buf_size(BUFFER_BYTES)
+        .max_stderr_buf_size(BUFFER_BYTES);
+    pods.exec(container.pod, command.iter().copied(), &params)
+        .await
+        .map_err(|error| KubeError::from_request(&target.server, &container.what(), &error))
+}
+
+/// Starts the node helper with `command`, which must run it as an agent, and connects to it.
+pub async fn exec_agent(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    command: &[&str],
+    deadline: Duration,
+) -> Result<Arc<dyn Machine>, KubeError> {
+    let connect = async {
+        let mut process = start(target, container, command, true).await?;
+        let status = process.take_status();
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        // Dropping the process closes the exec, so this task owns it until either side is done.
+        tokio::spawn(async move {
+            let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
+            let (mut input, mut output) = tokio::io::split(far);
+            tokio::select! {
+                copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
+                copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
+            }
+        });
+        let (stdout, stdin) = tokio::io::split(near);
+        let name = format!("pod {}/{}", container.namespace, container.pod);
+        match over_agent(name, stdout, stdin).await {
+            Ok(machine) => Ok(machine),
+            Err(error) => Err(KubeError::Other {
+                server: target.server.clone(),
+                what: container.what(),
+                why: format!(
+                    "{error}: {}",
+                    container.exit_status(target, status).await?.1
+                ),
+            }),
+        }
+    };
+    container.within(target, deadline, connect).await
+}
+
+/// Runs a command without input, and waits for it to exit.
+pub async fn exec(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    command: &[&str],
+    deadline: Duration,
+) -> Result<ExecOutput, KubeError> {
+    let run = async {
+        let mut process = start(target, container, command, false).await?;
+        let status = process.take_status();
+        let (stdout, stderr) = (process.stdout(), process.stderr());
+        let read_out = async {
+            let mut bytes = Vec::new();
+            if let Some(mut stdout) = stdout {
+                let _ = stdout.read_to_end(&mut bytes).await;
+            }
+            bytes
+        };
+        let read_err = async {
+            let mut bytes = Vec::new();
+            if let Some(mut stderr) = stderr {
+                let _ = stderr.read_to_end(&mut bytes).await;
+            }
+            String::from_utf8_lossy(&bytes).into_owned()
+        };
+        let (stdout, stderr) = tokio::join!(read_out, read_err);
+        let (code, message) = container.exit_status(target, status).await?;
+        Ok(ExecOutput {
+            stdout,
+            stderr,
+            code,
+            message,
+        })
+    };
+    container.within(target, deadline, run).await
+}
+
+/// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, it accepts the
+/// connection first and reports this in the stream (kubernetes
+/// apimachinery/pkg/util/httpstream/wsstream).
+fn is_kubelet_unreachable(message: &str) -> bool {
+    message.contains("error sending request")
+        && (message.contains("dial tcp") || message.contains("No agent available"))
+}
+
+/// Extracts the exit code and the message from the final status of an exec.
+fn outcome(status: Option<&Status>) -> (Option<i32>, String) {
+    let Some(status) = status else {
+        return (None, "it ended without a status".to_owned());
+    };
+    if status.status.as_deref() == Some("Success") {
+        return (Some(0), String::new());
+    }
+    let causes = status
+        .details
+        .iter()
+        .flat_map(|d| d.causes.iter().flatten());
+    let code = causes
+        .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
+        .find_map(|cause| cause.message.as_ref()?.parse().ok());
+    (code, status.message.clone().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_dial_error_means_an_unreachable_kubelet() {
+        assert!(is_kubelet_unreachable(
+            "Internal error occurred: error sending request: Post \"https://10.0.0.2:10250/exec/x\": dial \
+             tcp 10.0.0.2:10250: connect: connection refused"
+        ));
+        // This command may have run.
+        assert!(!is_kubelet_unreachable(
+            "Internal error occurred: error sending request: EOF"
+        ));
+        assert!(!is_kubelet_unreachable(
+            "command terminated with non-zero exit code"
+        ));
+    }
+
+    #[test]
+    fn a_command_that_never_ran_has_no_exit_code() {
+        let read = |value| outcome(Some(&serde_json::from_value::<Status>(value).unwrap()));
+        assert_eq!(read(json!({"status": "Success"})), (Some(0), String::new()));
+        let ended = json!({"status": "Failure", "reason": "NonZeroExitCode",
+            "message": "command terminated with non-zero exit code",
+            "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}});
+        assert_eq!(read(ended).0, Some(3));
+        let absent =
+            json!({"status": "Failure", "message": "exec: \"sh\": executable file not found"});
+        assert_eq!(read(absent).0, None);
+    }
+}

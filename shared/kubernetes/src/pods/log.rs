@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::LogParams;
+use tokio::time::timeout;
+
+use super::exec::ContainerRef;
+use crate::{KubeError, KubeTarget};
+
+/// Reads the last lines of a container's log, or with `previous` those of its previous run.
+pub async fn log_tail(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    lines: u32,
+    previous: bool,
+    deadline: Duration,
+) -> Result<Vec<String>, KubeError> {
+    let what = format!("the log of pod {}/{}", container.namespace, container.pod);
+    let pods: Api<Pod> = Api::namespaced(target.client.clone(), container.namespace);
+    let params = LogParams {
+        container: Some(container.container.to_owned()),
+        tail_lines: Some(i64::from(lines)),
+        previous,
+        ..LogParams::default()
+    };
+    let answer = timeout(deadline, pods.logs(container.pod, &params)).await;
+    match answer {
+        Ok(Ok(text)) => Ok(text.lines().map(str::to_owned).collect()),
+        Ok(Err(error)) => Err(KubeError::from_request(&target.server, &what, &error)),
+        Err(_) => Err(KubeError::TimedOut {
+            server: target.server.clone(),
+            what,
+            seconds: deadline.as_secs(),
+        }),
+    }
+}
+
+/// Reads the last lines of the previous run followed by those of the current one, which in a crash loop
+/// may be empty. It fails only if neither can be read.
+pub async fn log_with_previous(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    lines: u32,
+    deadline: Duration,
+) -> Result<Vec<String>, KubeError> {
+    let (before, now) = tokio::join!(
+        log_tail(target, container, lines, true, deadline),
+        log_tail(target, container, lines, false, deadline)
+    );
+    match (before, now) {
+        // Between two runs, both requests return the same log.
+        (Ok(before), Ok(now)) if before == now => Ok(now),
+        (Ok(mut before), Ok(now)) => {
+            before.extend(now);
+            Ok(before)
+        }
+        (Ok(before), Err(_)) => Ok(before),
+        (Err(_), now) => now,
+    }
+}
