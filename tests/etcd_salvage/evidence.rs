@@ -122,15 +122,8 @@ fn an_old_database_needs_etcd(recorded: &Recorded, old: Vec<u8>) {
 
 fn the_restore_command_is_that_of_the_distribution(recorded: &Recorded) {
     let case = recorded.damaged(|_| ());
-    let last_line = || {
-        case.assert_exact(&[])
-            .stdout
-            .lines()
-            .last()
-            .unwrap()
-            .to_owned()
-    };
-    assert!(last_line().contains(&format!(
+    let report = || case.assert_exact(&[]).stdout;
+    assert!(report().contains(&format!(
         "recover --dry-run --snapshot {}",
         case.file().display()
     )));
@@ -140,7 +133,7 @@ fn the_restore_command_is_that_of_the_distribution(recorded: &Recorded) {
     )
     .unwrap();
     let (command, path) = (
-        last_line(),
+        report(),
         format!("--cluster-reset-restore-path={}", case.file().display()),
     );
     for part in ["k3s server --cluster-reset ", "--etcd-s3=false", &path] {
@@ -224,6 +217,11 @@ fn authentication_after_a_restore() {
             .damaged(|bytes| lose_metas(bytes))
             .with(&backup)
             .assert_exact(&[]);
+
+        // Without the log, nothing shows that the backup has the current authentication data.
+        let case = recorded.damaged(Vec::clear).with(&backup);
+        fs::remove_dir_all(case.inputs[0].join("member/wal")).unwrap();
+        assert_refused(&case.run(&[ACCEPT]), "authentication data");
 
         // Without any write since the restore, the backup has the same revision and a higher index.
         let mut bytes = fs::read(db_of(&idle)).unwrap();

@@ -159,6 +159,12 @@ impl<'a> Timeline<'a> {
             .any(|effect| self.with(effect, 0..usize::MAX).next().is_some())
     }
 
+    /// Whether the log shows that this put was written with another key or value.
+    pub fn contradicts(&self, record: &Record) -> bool {
+        let revision = record.revision;
+        !revision.is_tombstone && self.covers(revision.main) && !self.may_put(record)
+    }
+
     /// Whether the log holds the entry that wrote `revision`.
     pub fn covers(&self, revision: i64) -> bool {
         let ends = self.anchors.first().zip(self.anchors.last());

@@ -19,6 +19,8 @@ use crate::request::{Action, Request};
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
 /// most this many revisions. A record that is further away is taken for part of a value.
 const MAX_STEP: i64 = 256;
+/// Each comparison with a further log takes a pass over all records.
+const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
     /// Sorted, with each revision once.
@@ -100,6 +102,21 @@ impl<'a> History<'a> {
                 .chain([primary]),
         );
         history.compare_with_log();
+        // Damage splits a log into parts, and another member's log can begin earlier.
+        let is_other = |other: &&Log| {
+            log.is_some_and(|log| other.offset < log.offset || other.end() > log.end())
+        };
+        for other in inputs.logs.iter().filter(is_other).take(MAX_OTHER_LOGS) {
+            let timeline = Timeline::new(
+                &other.entries,
+                &inputs.keys,
+                records(true),
+                std::iter::empty(),
+            );
+            for found in &mut history.found {
+                found.is_torn |= timeline.contradicts(found.record);
+            }
+        }
         history.compare_with_unlinked_leaves(witnesses);
         Ok(history)
     }
@@ -154,18 +171,14 @@ impl<'a> History<'a> {
     fn compare_with_log(&mut self) {
         let (timeline, mut ended) = (&self.timeline, 0);
         self.found.retain_mut(|found| {
-            let Revision {
-                main,
-                sub,
-                is_tombstone,
-            } = found.record.revision;
+            let Revision { main, sub, .. } = found.record.revision;
             let is_covered = timeline.covers(main);
             if (main == ended && found.source < Source::Linked)
                 || (is_covered && !found.is_confirmed())
             {
                 return false;
             }
-            found.is_torn |= is_covered && !is_tombstone && !timeline.may_put(found.record);
+            found.is_torn |= timeline.contradicts(found.record);
             if let Ok(at) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
                 let writes = timeline.entries[timeline.anchors[at].entry]
                     .request

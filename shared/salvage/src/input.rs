@@ -73,6 +73,13 @@ impl Inputs {
         for database in &mut inputs.databases {
             database.verify(&evidence, &inputs.keys);
         }
+        // Without a log, nothing shows whether a member was restored since a backup was taken.
+        let has_member = !inputs.raft_snapshots.is_empty()
+            || !inputs.empty_logs.is_empty()
+            || inputs.databases.iter().any(|db| !db.is_backup());
+        for backup in inputs.databases.iter_mut().filter(|db| db.is_backup()) {
+            backup.shares_indexes &= !(has_member && inputs.logs.is_empty());
+        }
         inputs.check_cluster(&owners)?;
         Ok(inputs)
     }

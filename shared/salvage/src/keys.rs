@@ -2,9 +2,7 @@
 
 //! Compact names for keys and values, so that no value is held in memory.
 
-use std::hash::{BuildHasher as _, RandomState};
-use std::sync::LazyLock;
-
+use etcd_files::format::value_digest;
 use indexmap::IndexSet;
 
 /// The number of a key in [`Keys`].
@@ -34,10 +32,8 @@ pub(crate) struct Content {
 
 impl Content {
     pub fn of(value: &[u8], lease: i64) -> Self {
-        // The hash has a random key, because clients can choose values with the same checksum.
-        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         Self {
-            digest: HASHER.hash_one(value),
+            digest: value_digest(value),
             lease: LeaseId(lease),
         }
     }

@@ -108,9 +108,7 @@ impl Salvage {
         {
             let origin = match database.shares_indexes {
                 true => "",
-                false => {
-                    ". It does not match the log, so it is either newer or from before a restore"
-                }
+                false => ". No log confirms it, so it is either newer or from before a restore",
             };
             reasons.insert(
                 &database.path,

@@ -190,8 +190,20 @@ impl Planner<'_> {
         } else if !is_newest {
             return None;
         }
+        // No log replaces a later commit whose tree is lost.
+        let mut lists = database
+            .lists
+            .iter()
+            .filter(|other| other.trust >= list.trust.min(Trust::Previous));
+        start.is_complete &=
+            start.log.is_some() || lists.all(|other| other.consistent_index <= index);
+        let is_behind = start.log.is_none()
+            && !database.is_sound
+            && history
+                .last_shown(revision)
+                .is_some_and(|last| last.record.revision.main > revision);
         start.auth = match &stored {
-            Some((at, _)) if *at >= index => AuthState::At(index),
+            Some((at, _)) if *at >= index && !is_behind => AuthState::At(index),
             Some(_) => AuthState::Outdated,
             None => AuthState::Lost,
         };

@@ -180,6 +180,24 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_RECOVER_SCENARIOS", "salvage")],
     },
     Entry {
+        name: "salvage-evidence",
+        what: "2,040 seeded cases of damage on six histories of an operator, on etcd 3.4 and 3.5",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_salvage",
+            "--",
+            "evidence",
+            "--nocapture",
+        ],
+        env: &[
+            ("ETCD_SALVAGE_CASES", "170"),
+            ("ETCD_SALVAGE_RELEASES", "3.4.23,3.5.16"),
+        ],
+    },
+    Entry {
         name: "salvage-damage",
         what: "20 seeds of each kind of damage on etcd 3.4 and 3.5, salvaged and compared with the acknowledged writes",
         cargo: &[

@@ -4,6 +4,8 @@
 
 use base::shell::quote;
 
+use super::rancher::reset::restore_steps;
+use crate::evidence::caveat;
 use crate::model::{Distribution, Remedy};
 
 impl Distribution {
@@ -20,26 +22,22 @@ impl Distribution {
     }
 }
 
-/// `file` must be an absolute path, because RKE2 and k3s change their working directory.
-pub fn restore_snapshot(distribution: Option<Distribution>, file: &str) -> Remedy {
-    let file = quote(file);
-    match distribution {
+/// `path` must be an absolute path, because RKE2 and k3s change their working directory.
+pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remedy {
+    let file = quote(path);
+    let mut remedy = match distribution {
         Some(owner @ (Distribution::K3s | Distribution::Rke2)) => {
-            let program = owner.name().to_lowercase();
+            let steps = (1..)
+                .zip(restore_steps(owner, path))
+                .map(|(number, step)| format!("\n{number}. {step}"));
             Remedy::new(
-                format!(
-                    "If Rancher provisioned these nodes, restore it in Rancher. Otherwise, stop {program} on every \
-                     server, and run this command on one of them, with the other flags and variables of its unit. \
-                     Then start that server, and join the others again with their etcd directories moved aside."
-                ),
-                [format!(
-                    "sudo {program} server --cluster-reset --server= --etcd-s3=false --cluster-reset-restore-path={file}"
-                )],
+                format!("Restore it as follows.{}", steps.collect::<String>()),
+                [],
             )
         }
         // These are the settings of `pkg/backup/etcd_unix.go` in k0s.
         Some(Distribution::K0s) => Remedy::new(
-            "`k0s restore` needs a whole backup archive. Instead, stop k0s on every controller, and move \
+            "k0s itself restores only a whole backup archive. Instead, stop k0s on every controller, and move \
              /var/lib/k0s/etcd aside. Run this command on one controller with its peer ADDRESS, and give the new \
              directory the owner of the old one. Then start that controller, and join the others again.",
             [format!(
@@ -54,5 +52,9 @@ pub fn restore_snapshot(distribution: Option<Distribution>, file: &str) -> Remed
                 "kubectl etcd-replace recover --dry-run --snapshot {file} --ssh USER@NODE"
             )],
         ),
+    };
+    if let Some(line) = caveat(&remedy.text, &remedy.commands) {
+        remedy.text = format!("{}\n{}", line.trim(), remedy.text);
     }
+    remedy
 }
